@@ -1,7 +1,7 @@
 //! Tests the commands with which an operator checks whether the gateways and cores are healthy, and whether a
 //! gateway can be removed.
 
-use std::{fs, path::Path, process::Command};
+use std::fs;
 
 use k8s_openapi::api::core::v1::Secret;
 use rustix::process::Signal;
@@ -14,11 +14,11 @@ use zen_fabric::{
 
 use super::{
     dev::Dev,
-    process::{Installation, send_signal},
+    process::{Installation, send_signal, wrong_clock},
 };
 use crate::{
     command::{Output, zen_fabric},
-    common::{assert_contains, assert_matches, eventually, found, stdout_of, web::Sender},
+    common::{assert_contains, assert_matches, eventually, found, web::Sender},
 };
 
 #[tokio::test]
@@ -77,16 +77,6 @@ async fn check_fails_until_an_old_shared_certificate_is_renewed() {
         code == 0 && out.contains("expires in 30.0 days")
     })
     .await;
-}
-
-/// Compiles the library that changes the wall clock for one process; returns its path.
-fn wrong_clock(dir: &Path) -> String {
-    let library = dir.join("shift.so");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/clock/shift.c");
-    let mut cc = Command::new("cc");
-    cc.args(["-shared", "-fPIC", "-o"]).arg(&library);
-    stdout_of(cc.args([source, "-ldl"]));
-    library.to_str().unwrap().to_owned()
 }
 
 #[tokio::test]

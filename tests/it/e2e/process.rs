@@ -17,7 +17,7 @@ use zen_fabric::testing::cluster;
 use crate::{
     command::{Output, zen_fabric},
     common::{
-        found,
+        found, stdout_of,
         web::{Answer, Sender},
     },
 };
@@ -191,6 +191,16 @@ pub(crate) fn closed_port() -> String {
 /// Returns a port for a process to listen on, which no other test takes between its restarts.
 pub(crate) fn reserved_port() -> u16 {
     testbed::ports::reserve().unwrap()
+}
+
+/// Compiles the library that changes the wall clock for one process; returns its path.
+pub(crate) fn wrong_clock(dir: &Path) -> String {
+    let library = dir.join("shift.so");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/clock/shift.c");
+    let mut cc = Command::new("cc");
+    cc.args(["-shared", "-fPIC", "-o"]).arg(&library);
+    stdout_of(cc.args([source, "-ldl"]));
+    library.to_str().unwrap().to_owned()
 }
 
 /// A folder with certificates, as `docs/install.md` describes, for gateways and cores that run as processes of their

@@ -6,9 +6,13 @@
 //! `033c0f6d.tar.xz` adds format 1 of their attempts. `033c0f6d-store.tar.xz` has a bucket in format 1 and its key.
 //! The two archives of `c22b3db2` have the same events, as 0.4.0 has stored them. So have those of `b0cc6d17`, which is
 //! 0.5.0, and of `71edd4ec`, which is 0.6.0. Their buckets are in format 2.
+//!
+//! The two archives of `18b1d36e`, which is 0.7.0, have the events of [`EVENTS`]. Its bucket is in format 3.
+//! `docs/dev/release.md` says how they were recorded.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
+    ops::Range,
     path::Path,
     process::Command,
     sync::Arc,
@@ -17,15 +21,17 @@ use std::{
 
 use futures::{FutureExt as _, future::BoxFuture};
 use history::{History, Placement, Removal};
+use http::StatusCode;
 use kube::{Api, ResourceExt as _};
-use serde_json::json;
+use serde_json::{Value, json};
 use store::{
     HeldJournal, Keeper, RunningJournal,
     testing::{MemoryStore, Network, Transfer},
 };
+use testbed::recorder::Recorder;
 use tokio::sync::{mpsc, watch};
 use zen_fabric::{
-    api::{Ingestor, Observation, annotations::INGESTOR_UID},
+    api::{Destination, Ingestor, Observation, annotations::INGESTOR_UID},
     journal::{
         IngestorUid, Journal, Letter, Millis,
         facts::{FactSource, HistoryState, IngestorState},
@@ -34,13 +40,13 @@ use zen_fabric::{
     ops::{
         admin::history::{Delivery, Outcome, SearchRequest},
         tasks::Tasks,
-        time::SystemClock,
+        time::{Clock as _, SystemClock},
     },
     testing::clock::ManualClock,
 };
 
-use super::dev::Dev;
-use crate::common::{api::ApiExt as _, eventually, root, stdout_of};
+use super::{dev::Dev, process::wrong_clock};
+use crate::common::{api::ApiExt as _, eventually, root, stdout_of, until};
 
 /// Unpacks the archived data of an earlier release into the layout of a data directory.
 fn unpack(archive: &str, into: &Path) {
@@ -290,9 +296,21 @@ async fn a_bucket_of_format_2_opens_whole() {
 
 async fn open_bucket(archive: &str, now: Millis) {
     let dir = tempfile::tempdir().unwrap();
-    let clock = Arc::new(ManualClock::at(now));
     unpack(archive, dir.path());
-    let (bucket, prefix) = (MemoryStore::default(), dir.path().join("bucket/fleet"));
+    let (_keeper, journal, history) = take_over(dir.path(), now).await;
+    assert_eq!((journal.stats().backlog, journal.stats().letters), (30, 1));
+    let deliveries = deliveries(&history, "shop/stripe").await;
+    let count = |outcome| deliveries.iter().filter(|it| it.outcome == outcome).count();
+    assert_eq!(
+        [Outcome::Sent, Outcome::Failed, Outcome::Waiting].map(count),
+        [20, 1, 30]
+    );
+    journal.close().await;
+}
+
+/// Loads the bucket of an archive that was unpacked into `dir`. Returns it with its keys and its journal's head.
+async fn load_bucket(dir: &Path) -> (MemoryStore, String, Value) {
+    let (bucket, prefix) = (MemoryStore::default(), dir.join("bucket/fleet"));
     let files = stdout_of(
         Command::new("find")
             .args([".", "-type", "f"])
@@ -305,11 +323,17 @@ async fn open_bucket(archive: &str, now: Millis) {
             .await
             .unwrap();
     }
+    let keys = std::fs::read_to_string(dir.join("keys")).unwrap();
+    let head = std::fs::read(prefix.join("heads/dev")).unwrap();
+    (bucket, keys, serde_json::from_slice(&head).unwrap())
+}
+
+/// Takes over the stored journal of an archive that was unpacked into `dir`, and opens it with its history.
+async fn take_over(dir: &Path, now: Millis) -> (Keeper, Arc<Wal>, Arc<History>) {
+    let clock = Arc::new(ManualClock::at(now));
+    let (bucket, keys, head) = load_bucket(dir).await;
     let (sender, mut restored) = mpsc::channel(1);
     let restorer = Arc::new(Restorer(sender));
-    let keys = std::fs::read_to_string(dir.path().join("keys")).unwrap();
-    let head = std::fs::read(prefix.join("heads/dev")).unwrap();
-    let head: serde_json::Value = serde_json::from_slice(&head).unwrap();
     let settings = store::Settings {
         bucket: bucket.connect(restorer.clone(), &keys).unwrap(),
         own_journal: "dev".to_owned(),
@@ -339,15 +363,186 @@ async fn open_bucket(archive: &str, now: Millis) {
     let (disk, journal_clock) = (held.journal_disk, clock.clone());
     let opening = move || Wal::open_disk(disk, Options::default(), journal_clock);
     let journal = tokio::task::spawn_blocking(opening).await.unwrap().unwrap();
-    assert_eq!((journal.stats().backlog, journal.stats().letters), (30, 1));
     let mut placement = Placement::default();
     placement.disk = Some(held.history_disk);
-    let history = open_history(journal.clone(), dir.path(), placement, clock);
-    let deliveries = deliveries(&history, "shop/stripe").await;
-    let count = |outcome| deliveries.iter().filter(|it| it.outcome == outcome).count();
+    let history = open_history(journal.clone(), dir, placement, clock);
+    (keeper, journal, history)
+}
+
+/// A minute after 0.7.0 has written its archives.
+const AFTER_18B1D36E: Millis = Millis(1_799_403_375_000);
+
+/// The events in the archives of 0.7.0: the Ingestor, the beginning of the ids, their numbers, and the outcome.
+///
+/// `shop/orders` forwards to a service, which has rejected three events, and `rejected-0` is cancelled. `shop/alerts`
+/// makes Observations. `platform/pushes` is shared with `search`, and with `audit`, whose Ingestor is now disabled. All
+/// Destinations with a service are disabled too.
+const EVENTS: [(&str, &str, Range<u32>, Outcome); 10] = [
+    ("shop/orders", "rejected", 0..3, Outcome::Failed),
+    ("shop/orders", "sent", 0..10, Outcome::Sent),
+    ("shop/orders", "waiting", 0..20, Outcome::Waiting),
+    ("shop/alerts", "mapped", 0..5, Outcome::Sent),
+    ("shop/alerts", "unmapped", 0..2, Outcome::Failed),
+    ("platform/pushes", "shared", 0..2, Outcome::Sent),
+    ("platform/pushes", "shared", 2..6, Outcome::Waiting),
+    ("search/pushes", "shared", 0..2, Outcome::Sent),
+    ("search/pushes", "shared", 2..6, Outcome::Waiting),
+    ("audit/pushes", "shared", 0..2, Outcome::Sent),
+];
+
+const REPEATED_LINE: &str = "a line that compresses well. ";
+
+/// Returns the body that was sent with this id. Those that are forwarded are large enough to be stored compressed.
+fn body_of(id: &str) -> String {
+    match id.split_once('-').unwrap().0 {
+        "mapped" => format!(r#"{{"id":"{id}","level":"high"}}"#),
+        "unmapped" => format!(r#"{{"id":"{id}"}}"#),
+        _ => format!(r#"{{"id":"{id}","text":"{}"}}"#, REPEATED_LINE.repeat(100)),
+    }
+}
+
+/// Returns the Ingestor, the body and the outcome of each event in [`EVENTS`], oldest first for each Ingestor.
+fn recorded_events() -> impl Iterator<Item = (&'static str, String, Outcome)> {
+    EVENTS
+        .into_iter()
+        .flat_map(|(ingestor, name, numbers, outcome)| {
+            numbers.map(move |number| (ingestor, body_of(&format!("{name}-{number}")), outcome))
+        })
+}
+
+/// Returns the sorted bodies of the recorded events that wait, once for each queue.
+fn waiting_bodies() -> Vec<String> {
+    let waiting = recorded_events().filter(|(.., outcome)| *outcome == Outcome::Waiting);
+    sorted(waiting.map(|(_, body, _)| body))
+}
+
+fn sorted(bodies: impl IntoIterator<Item = String>) -> Vec<String> {
+    let mut bodies = Vec::from_iter(bodies);
+    bodies.sort();
+    bodies
+}
+
+fn text(body: &[u8]) -> String {
+    String::from_utf8(body.to_vec()).unwrap()
+}
+
+async fn assert_waiting_events_are_whole(journal: &Wal) {
+    let queues = journal.forward_queues().unwrap();
+    let mut bodies = Vec::new();
+    for (queue, _) in queues.tallies() {
+        let mut after = None;
+        while let Some(copy) = queues.oldest_after(&queue, after) {
+            let event = queues.read(&queue, &[copy.position]).await.unwrap().pop();
+            bodies.push(text(&event.flatten().unwrap().body));
+            after = Some(copy.position);
+        }
+    }
+    assert_eq!(sorted(bodies), waiting_bodies());
+}
+
+async fn assert_dead_letters_are_whole(journal: &Wal) {
+    let (mut ids, mut cancelled) = (Vec::new(), Vec::new());
+    for summary in journal.letters(None, 100).await {
+        let (id, letter) = (summary.event_id, journal.letter(summary.id).await.unwrap());
+        assert_eq!(text(&letter.event.body), body_of(&id));
+        // The stored reason of a cancelled dead letter.
+        if &*letter.letter.reason == "Skipped" {
+            cancelled.push(id.to_string());
+        }
+        ids.push(id.to_string());
+    }
     assert_eq!(
-        [Outcome::Sent, Outcome::Failed, Outcome::Waiting].map(count),
-        [20, 1, 30]
+        sorted(ids).join(" "),
+        "rejected-0 rejected-1 rejected-2 unmapped-0 unmapped-1"
     );
+    assert_eq!(cancelled, ["rejected-0"]);
+}
+
+async fn assert_history_is_whole(history: &History) {
+    for ingestor in BTreeSet::from(EVENTS.map(|(ingestor, ..)| ingestor)) {
+        let mut request = SearchRequest::default();
+        request.selection.ingestor = ingestor.to_owned();
+        request.payloads = true;
+        let answer = history.answer_search(None, None, &request).await.unwrap();
+        assert_eq!(answer.progress.damage, [""; 0]);
+        let kept = answer.events.into_iter().rev().map(|event| {
+            let body = event.payload.unwrap().body.unwrap();
+            (ingestor, body, event.deliveries[0].outcome)
+        });
+        let recorded = recorded_events().filter(|(owner, ..)| *owner == ingestor);
+        assert_eq!(Vec::from_iter(kept), Vec::from_iter(recorded));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_bucket_of_format_3_opens_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("18b1d36e-store.tar.xz", dir.path());
+    let (_keeper, journal, history) = take_over(dir.path(), AFTER_18B1D36E).await;
+    assert_waiting_events_are_whole(&journal).await;
+    assert_dead_letters_are_whole(&journal).await;
+    assert_history_is_whole(&history).await;
     journal.close().await;
+}
+
+/// Without these, the test above would pass with a reader that lacks what is new in format 3.
+#[tokio::test]
+async fn the_bucket_of_format_3_has_carried_ends_and_compressed_bodies() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("18b1d36e-store.tar.xz", dir.path());
+    let (bucket, keys, head) = load_bucket(dir.path()).await;
+    assert_eq!(head["format"], 3);
+    let objects = bucket.decrypted(&keys).await.unwrap();
+    let is_checkpoint = |name: &str| name.contains("/checkpoint-");
+    let (_, checkpoint) = objects.iter().find(|it| is_checkpoint(&it.0)).unwrap();
+    let checkpoint: Value = serde_json::from_slice(checkpoint).unwrap();
+    assert!(checkpoint["ends"][0]["length"].as_u64().unwrap() > 0);
+    assert!(head["commit"].as_u64() > checkpoint["commit"].as_u64());
+
+    let content = String::from_iter(objects.iter().map(|it| String::from_utf8_lossy(&it.1)));
+    assert!(content.contains(REPEATED_LINE) && !content.contains(&REPEATED_LINE.repeat(3)));
+}
+
+#[tokio::test]
+async fn the_journal_and_the_history_of_0_7_0_open_whole() {
+    let dir = tempfile::tempdir().unwrap();
+    unpack("18b1d36e.tar.xz", dir.path());
+    let clock = Arc::new(ManualClock::at(AFTER_18B1D36E));
+    let folder = dir.path().join("journal");
+    let journal = Wal::open(&folder, Options::default(), clock.clone()).unwrap();
+    assert_waiting_events_are_whole(&journal).await;
+    assert_dead_letters_are_whole(&journal).await;
+    let history = open_history(journal, dir.path(), Placement::default(), clock);
+    assert_history_is_whole(&history).await;
+}
+
+/// `dev` runs with its clock set back to the time of the recording, so that nothing has expired.
+#[tokio::test]
+async fn what_0_7_0_has_left_waiting_is_delivered() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("data");
+    unpack("18b1d36e.tar.xz", &data);
+    let seconds_ahead = (AFTER_18B1D36E.0 - SystemClock.now().0) / 1_000;
+    let clock = [
+        ("LD_PRELOAD", wrong_clock(dir.path())),
+        ("CHAOS_CLOCK_AHEAD", seconds_ahead.to_string()),
+    ];
+    let dev = Dev::start_as(&data, |command| command.envs(clock)).await;
+    assert_eq!(stored(&dev).await["alerts"], (5, Some(7)));
+
+    let service = Recorder::start(None, |_| StatusCode::NO_CONTENT).unwrap();
+    let client = dev.client().await;
+    for namespace in ["shop", "search", "audit"] {
+        let destinations: Api<Destination> = Api::namespaced(client.clone(), namespace);
+        let resume = json!({ "spec": { "enabled": true, "http": { "url": service.url } } });
+        destinations.merge_patch("service", resume).await;
+    }
+    let ingestors: Api<Ingestor> = Api::namespaced(client, "audit");
+    let enable = json!({ "spec": { "enabled": true } });
+    ingestors.merge_patch("pushes", enable).await;
+
+    let expected = waiting_bodies();
+    let delivered = || sorted(service.accepted().iter().map(|it| text(it.body())));
+    until("all arrive", || delivered().len() >= expected.len()).await;
+    assert_eq!(delivered(), expected);
 }
