@@ -12,7 +12,9 @@ program=$(realpath "$1") dir=$2 port=${3:-8280}
 gateways=(0 1 2)
 journal_port=$((port + 3)) ring_port=$((port + 6)) api_port=$((port + 9)) store_port=$((port + 20))
 ring=127.0.0.1:$ring_port,127.0.0.1:$((ring_port + 1)),127.0.0.1:$((ring_port + 2))
-mkdir -p "$dir"
+mkdir -p "$(dirname "$dir")"
+# It gets keys and passwords. A folder that exists may be a repository, which must not be hidden.
+[[ -d $dir ]] || { mkdir "$dir" && echo '*' >"$dir/.gitignore"; }
 dir=$(realpath "$dir")
 
 random() { # file

@@ -8,7 +8,9 @@ set -euo pipefail
 tools=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 program=$(realpath "$1") dir=$2 port=${3:-8180}
 regions=(eu us)
-mkdir -p "$dir"
+mkdir -p "$(dirname "$dir")"
+# It gets keys and passwords. A folder that exists may be a repository, which must not be hidden.
+[[ -d $dir ]] || { mkdir "$dir" && echo '*' >"$dir/.gitignore"; }
 dir=$(realpath "$dir")
 
 # Each region has ten ports: for senders, operators, its API and other regions.
