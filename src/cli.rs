@@ -160,8 +160,8 @@ fn dispatch(
 ) -> Result<Exit, Failure> {
     match command {
         Command::Dev(args) => {
-            let flags = &args.flags.0;
-            serve::run(Roles::DEV, flags, environment, streams, roles::dev::run)
+            let flags = args.into_flags(&environment);
+            serve::run(Roles::DEV, &flags, environment, streams, roles::dev::run)
         }
         Command::Gateway(args) => {
             let domain = args
@@ -171,7 +171,9 @@ fn dispatch(
             serve::run(Roles::GATEWAY, &args.flags.0, environment, streams, run)
         }
         Command::Core(args) => {
-            let run = |loaded: LoadedConfig, printer| {
+            let run = |mut loaded: LoadedConfig, printer| {
+                loaded.config.api.required_server = args.required_server;
+                loaded.config.api.is_trial = args.trial;
                 roles::core::run(loaded.config, args.until_input_ends, printer)
             };
             serve::run(Roles::CORE, &args.flags.0, environment, streams, run)

@@ -14,11 +14,37 @@ const RUNTIME_GRACE: Duration = Duration::from_secs(1);
 const CORE_THREADS: usize = 1;
 
 pub mod dev {
+    use command::{
+        Environment,
+        connection::{ClusterAccess, ClusterFlags},
+    };
+    use config::flags::Flags;
+
     /// The arguments of `zen-fabric dev`.
     #[derive(clap::Args, Debug)]
     pub struct Args {
         #[command(flatten)]
-        pub(crate) flags: config::flags::RoleFlags<{ config::DEV_ROLE }>,
+        flags: config::flags::RoleFlags<{ config::DEV_ROLE }>,
+    }
+
+    impl Args {
+        /// Returns the flags. If `--context` stands alone, they get the kubeconfigs in which other commands would
+        /// look it up. `KUBECONFIG` alone chooses no cluster: most users have one, and want the embedded API.
+        pub(crate) fn into_flags(self, environment: &Environment) -> Flags {
+            let flags = self.flags.0;
+            let context = flags.get("context").filter(|name| !name.is_empty());
+            if context.is_none() || flags.get("kubeconfig").is_some() {
+                return flags;
+            }
+            let cluster = ClusterFlags {
+                kubeconfig: None,
+                context: context.map(str::to_owned),
+            };
+            match cluster.access(environment) {
+                Some(ClusterAccess::Kubeconfig(it)) => flags.with("kubeconfig", it.names()),
+                Some(ClusterAccess::Pod) | None => flags,
+            }
+        }
     }
 }
 
@@ -46,6 +72,12 @@ pub mod core {
         /// End as soon as standard input ends, because the process that started this one is gone
         #[arg(long, hide = true)]
         pub(crate) until_input_ends: bool,
+        /// Refuse to start if the kubeconfig names another API server
+        #[arg(long, hide = true, value_name = "URL")]
+        pub(crate) required_server: Option<String>,
+        /// Run as a core of `dev` on a real cluster
+        #[arg(long, hide = true)]
+        pub(crate) trial: bool,
     }
 }
 

@@ -6,10 +6,12 @@
 mod api;
 mod children;
 mod cores;
+mod folder;
 mod hints;
 mod receiver;
 pub mod sample;
 mod takeover;
+pub mod trial;
 
 use std::{convert::Infallible, path::Path, pin::pin, sync::Arc, time::Duration};
 
@@ -115,6 +117,7 @@ async fn start(
     store: Option<PreparedStore>,
 ) -> Result<Running, Error> {
     let config = &loaded.config;
+    folder::create_all(config)?;
     let gates = ingress::READINESS_CHECKS.into_iter().chain(["api"]);
     let base =
         ProcessContext::start(config, gates.chain(cores::readiness_checks(&config.fleet))).await?;
@@ -139,7 +142,7 @@ async fn start(
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let gateway = gateway.in_cluster(config.ring.cluster_name.as_deref());
     let mut ingress = Ingress::start(gateway, journals, api.client.clone(), config, &base).await?;
-    let flags = page::ui::cluster_flags(Some(api.kubeconfig.as_path()), api.context.as_deref());
+    let flags = page::ui::cluster_flags(api.only_file(), api.trial_context());
     ingress.cluster_flags = Some(flags);
     let ingress = Arc::new(ingress);
     let choice = store.as_ref().map(|store| &store.choice);
@@ -257,10 +260,10 @@ impl Running {
     /// Returns the text that tells a new user what to do next.
     fn hints(&self, config: &Config) -> String {
         let program = std::env::current_exe().ok();
-        let folder = std::env::current_dir().unwrap_or_default();
+        let current_dir = std::env::current_dir().unwrap_or_default();
         // `target/debug/zen-fabric` is shorter, and a shell finds it by its slash.
         let program = program.as_deref().map(|path| {
-            let relative = path.strip_prefix(&folder).ok();
+            let relative = path.strip_prefix(&current_dir).ok();
             relative
                 .filter(|it| it.components().count() > 1)
                 .unwrap_or(path)
@@ -278,7 +281,11 @@ impl Running {
             secret: self.secret.as_deref(),
             service_url: &receiver::service_url(self.receiver.address),
             cores: &self.cores.list(),
-            offers_scan: config.api.sample_events && Path::new(hints::SAMPLE_SCAN).is_dir(),
+            // The scan's commands wait for a remediation rule, which is never ready in a trial.
+            offers_scan: config.api.sample_events
+                && !self.api.is_trial()
+                && Path::new(hints::SAMPLE_SCAN).is_dir(),
+            has_ignore_file: config.data_dir.join(folder::IGNORE_FILE).exists(),
         };
         hints.to_string()
     }
@@ -289,7 +296,7 @@ impl Running {
             pid: std::process::id(),
             gateway: self.ingress.gateway.url(),
             admin: &self.base.admin_url(),
-            api: &self.api.url,
+            api: self.api.shown_url(),
             kubeconfig: &self.api.kubeconfig,
             data_dir: &config.data_dir,
             regions: self.region_address.as_deref(),

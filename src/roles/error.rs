@@ -6,7 +6,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::dev::sample;
+use super::dev::{sample, trial};
 use config::Bytes;
 use engine::start as engine;
 use journal::wal;
@@ -29,6 +29,8 @@ pub enum Error {
     Client(#[from] client::Error),
     #[error(transparent)]
     Sample(#[from] sample::Error),
+    #[error(transparent)]
+    Trial(#[from] Box<trial::Error>),
     #[error("cannot open the journal in {}", path.display())]
     Journal {
         path: PathBuf,

@@ -48,6 +48,7 @@ use ops::{
     kube::{self, fence},
     ready::Readiness,
     threads::Threads,
+    trial,
 };
 use peer::Credentials;
 use resources::observation_limit::DecisionLease;
@@ -196,6 +197,7 @@ impl Replica {
         let limit_lease = DecisionLease::of_fleet(&config.fleet.namespace, &config.fleet.name);
         let options = engine::Options {
             limit_lease: Some(limit_lease),
+            is_trial: config.api.is_trial,
             ..engine::Options::from_config(&config.engine, uid.to_owned(), rand::random())
         };
         let engine = Engine::start(
@@ -341,6 +343,11 @@ fn fleet_options(
     peer_address: &str,
 ) -> edge::Options {
     let fleet = &config.fleet;
+    let suffix = if config.api.is_trial {
+        trial::BUILD_SUFFIX
+    } else {
+        ""
+    };
     edge::Options {
         me: Me {
             fleet: fleet.name.as_str().into(),
@@ -350,7 +357,7 @@ fn fleet_options(
             region: fleet.region.as_str().into(),
             zone: fleet.zone().into(),
             weight: fleet.weight,
-            build: env!("CARGO_PKG_VERSION").into(),
+            build: format!("{}{suffix}", env!("CARGO_PKG_VERSION")).into(),
             protocol: PROTOCOL,
             buckets: BUCKETS,
         },

@@ -26,3 +26,4 @@ mod replicas;
 mod sources;
 mod teams;
 mod traces;
+mod trial;

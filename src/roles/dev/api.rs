@@ -1,23 +1,27 @@
 //! Provides the Kubernetes API of `zen-fabric dev`: the embedded one, or that of a cluster by its kubeconfig.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use kube::Client;
 use tokio_util::sync::CancellationToken;
 
-use super::sample;
+use super::{sample, trial};
 use crate::roles::error::Error;
 use base::{tasks::Tasks, time::Clock};
 use config::Config;
-use ops::kube::client;
+use ops::kube::kubeconfig::Selection;
 
 /// The Kubernetes API server that `dev` uses, and its address for others.
 pub(super) struct ApiServer {
     pub(super) client: Client,
     pub(super) url: String,
+    /// One file, or several as in `KUBECONFIG`.
     pub(super) kubeconfig: PathBuf,
-    /// `None`: the current context.
-    pub(super) context: Option<String>,
+    /// Its files, and the context that was chosen at the start.
+    pub(super) selection: Selection,
     pub(super) embedded: Option<embedded::Handle>,
 }
 
@@ -31,19 +35,7 @@ impl ApiServer {
     ) -> Result<Self, Error> {
         let kubeconfig = config.kubeconfig();
         if config.api.kubeconfig.is_some() {
-            let (client, url) = client::for_settings(&config.api)?;
-            if config.api.install_crds {
-                sample::install_crds(&client).await?;
-            } else {
-                sample::require_crds(&client).await?;
-            }
-            return Ok(Self {
-                client,
-                url,
-                kubeconfig,
-                context: config.api.context.clone(),
-                embedded: None,
-            });
+            return Self::connect_to_cluster(kubeconfig, &config.api).await;
         }
         let options = embedded::Options {
             data_dir: Some(config.data_dir.join("api")),
@@ -54,14 +46,79 @@ impl ApiServer {
         handle.write_kubeconfig(&kubeconfig)?;
         let client = handle.client();
         sample::install_crds(&client).await?;
-        let url = handle.address().map(|address| format!("https://{address}"));
+        // Tools such as kind add their cluster to the file that `KUBECONFIG` names, which may be this one.
+        let selection = Selection::of_list(&kubeconfig, None).with_fixed_context()?;
+        let (_, url) = selection.connect(&[])?;
         Ok(Self {
             client,
-            url: url.unwrap_or_default(),
+            url,
             kubeconfig,
-            context: None,
+            selection,
             embedded: Some(handle),
         })
+    }
+
+    async fn connect_to_cluster(
+        kubeconfig: PathBuf,
+        settings: &config::ApiServer,
+    ) -> Result<Self, Error> {
+        let selection = Selection::of_list(&kubeconfig, settings.context.clone());
+        let selection = selection.with_fixed_context()?;
+        let (client, url) = selection.connect(&config::environment())?;
+        trial::require_fit(&client).await.map_err(|obstacle| {
+            Box::new(trial::Error {
+                context: selection.context.clone().unwrap_or_default(),
+                server: url.clone(),
+                obstacle,
+            })
+        })?;
+        if settings.install_crds {
+            sample::install_crds(&client).await?;
+        } else {
+            sample::require_crds(&client).await?;
+        }
+        Ok(Self {
+            client,
+            url,
+            kubeconfig,
+            selection,
+            embedded: None,
+        })
+    }
+
+    pub(super) const fn is_trial(&self) -> bool {
+        self.embedded.is_none()
+    }
+
+    /// Returns the context that commands must name to reach a trial's cluster; `None` for the embedded API.
+    pub(super) fn trial_context(&self) -> Option<&str> {
+        let context = self.selection.context.as_deref();
+        context.filter(|_| self.is_trial())
+    }
+
+    /// Returns the kubeconfig, unless there are several: the flag `--kubeconfig` of kubectl takes only one.
+    pub(super) fn only_file(&self) -> Option<&Path> {
+        match self.selection.files.as_slice() {
+            [file] => Some(file),
+            _ => None,
+        }
+    }
+
+    /// Returns the flags that keep a core on this API server, however the kubeconfig has changed when it restarts.
+    pub(super) fn core_flags(&self) -> Vec<String> {
+        let context = self.selection.context.as_deref().unwrap_or_default();
+        let mut flags = vec![
+            format!("--kubeconfig={}", self.kubeconfig.display()),
+            format!("--context={context}"),
+            format!("--required-server={}", self.url),
+        ];
+        flags.extend(self.is_trial().then(|| "--trial".to_owned()));
+        flags
+    }
+
+    /// Returns the server's address without the slash at its end.
+    pub(super) fn shown_url(&self) -> &str {
+        self.url.trim_end_matches('/')
     }
 
     /// Returns a token that is cancelled when the embedded API can't write its objects to disk any more; never for

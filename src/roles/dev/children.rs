@@ -64,6 +64,7 @@ pub(super) enum ChildEvent {
         status: ExitStatus,
         /// Time at which `dev` noticed that the child process had ended.
         noticed_at: Instant,
+        log: PathBuf,
     },
     /// A child process has been started again after its end, and is ready to process events.
     Restarted {
@@ -235,6 +236,7 @@ impl SimulatedPod {
                 pid,
                 status,
                 noticed_at,
+                log: self.dir.join("log"),
             });
         }
     }

@@ -75,6 +75,7 @@ impl Cores {
         let mut config = loaded.config.clone();
         config.fleet.peer_port = 0;
         config.fleet.journal_port = 0;
+        config.api.is_trial = api.is_trial();
         let config = &config;
         let authority = peer::ca::Dev::create(&config.data_dir.join("pki")).map_err(peer_failed)?;
         let issue = |role, pod: Option<&str>| {
@@ -110,8 +111,8 @@ impl Cores {
             .serve_journal(config, credentials, choice, base)
             .await?;
         let mut flags = loaded.flags(Roles::CORE);
+        flags.extend(api.core_flags());
         flags.extend([
-            format!("--kubeconfig={}", api.kubeconfig.display()),
             format!("--gateways={}", port.address),
             "--peer-port=0".to_owned(),
             "--admin-port=0".to_owned(),
@@ -225,9 +226,11 @@ impl ChildCores {
 
             tokio::select! {
                 event = self.children.next_event() => return match event {
-                    ChildEvent::Died { pod, pid, status, noticed_at } => {
+                    ChildEvent::Died { pod, pid, status, noticed_at, log } => {
                         messages.takeovers.record_death(&pod, noticed_at);
-                        format!("{pod} (pid {pid}) ended: {status}")
+                        let has_failed = status.code().is_some_and(|code| code != 0);
+                        let cause = has_failed.then(|| format!(". {} says why", log.display()));
+                        format!("{pod} (pid {pid}) ended: {status}{}", cause.unwrap_or_default())
                     }
                     ChildEvent::Restarted { holder, pid } => format!("{holder} (pid {pid}) is running"),
                 },

@@ -9,6 +9,7 @@ use super::{
     children::ChildInfo,
     sample::{INGESTOR_NAME, NAMESPACE, SERVICE},
 };
+use ops::trial;
 
 /// Folder of the sample scan, in a clone of the repository.
 pub(super) const SAMPLE_SCAN: &str = "examples/scan";
@@ -30,10 +31,22 @@ pub(super) struct Hints<'a> {
     pub(super) service_url: &'a str,
     pub(super) cores: &'a [ChildInfo],
     pub(super) offers_scan: bool,
+    /// True if the data directory has a `.gitignore`.
+    pub(super) has_ignore_file: bool,
 }
 
 fn push_body(repository: &str) -> String {
     format!(r#"{{"ref":"refs/heads/main","repository":{{"full_name":"octo/{repository}"}}}}"#)
+}
+
+/// Returns `word` as a shell must get it. Contexts and files may have any name.
+fn quoted(word: &str) -> String {
+    let is_plain = |char: char| char.is_ascii_alphanumeric() || "_-.,/:@+=".contains(char);
+    if word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
 }
 
 fn sample_url(gateway: &str) -> String {
@@ -57,6 +70,19 @@ pub(super) async fn send_sample_events(gateway: &str, secret: &str) {
 }
 
 impl Hints<'_> {
+    /// Returns the command that reaches the API server of `dev`, whichever context is current by then.
+    fn kubectl(&self) -> String {
+        let files = quoted(&self.api.selection.names());
+        let kubectl = match self.api.only_file() {
+            Some(_) => format!("kubectl --kubeconfig {files}"),
+            None => format!("env KUBECONFIG={files} kubectl"),
+        };
+        match self.api.trial_context() {
+            Some(context) => format!("{kubectl} --context {}", quoted(context)),
+            None => kubectl,
+        }
+    }
+
     fn write_scan(&self, out: &mut fmt::Formatter<'_>, secret: &str, kubectl: &str) -> fmt::Result {
         let (program, gateway) = (self.program, self.public_url.trim_end_matches('/'));
         let objects = "ingestor/scan remediationrule/keep-settings-internal";
@@ -112,16 +138,17 @@ impl Hints<'_> {
 impl fmt::Display for Hints<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (program, data_dir) = (self.program, self.data_dir.display());
-        let context = self.api.context.as_ref();
-        let context = context.map(|it| format!(" --context {it}"));
-        let (kubeconfig, context) = (self.api.kubeconfig.display(), context.unwrap_or_default());
         writeln!(out, "zen-fabric accepts events. See them in the web UI:\n")?;
         writeln!(out, "  {}\n", self.page)?;
         writeln!(out, "  gateway  {}", self.gateway)?;
         writeln!(out, "  admin    {}   (/livez /readyz /metrics)", self.admin)?;
-        writeln!(out, "  API      {}\n", self.api.url)?;
+        writeln!(out, "  API      {}\n", self.api.shown_url())?;
+        if let Some(context) = self.api.trial_context() {
+            writeln!(out, "This trial stays in the context {context}.")?;
+            writeln!(out, "Note: {}.\n", trial::NO_REMEDIATIONS)?;
+        }
         if let Some(secret) = self.secret {
-            let kubectl = format!("kubectl --kubeconfig {kubeconfig}{context}");
+            let kubectl = self.kubectl();
             self.write_sample(out, secret, &kubectl)?;
             if self.offers_scan {
                 self.write_scan(out, secret, &kubectl)?;
@@ -135,6 +162,10 @@ impl fmt::Display for Hints<'_> {
         writeln!(
             out,
             "\nCtrl-C stops everything. The data is kept in {data_dir}."
-        )
+        )?;
+        if !self.has_ignore_file {
+            writeln!(out, "It includes secrets, so keep it out of Git.")?;
+        }
+        Ok(())
     }
 }

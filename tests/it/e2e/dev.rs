@@ -81,7 +81,7 @@ impl Dev {
             let command = configure(command.arg("--gateway-port=0"));
             for (own, default) in [
                 (&["--replicas"][..], "--replicas=1"),
-                (&["--kubeconfig", "--api-port"], "--api-port=0"),
+                (&["--kubeconfig", "--context", "--api-port"], "--api-port=0"),
             ] {
                 let is_own =
                     |arg: &OsStr| own.iter().any(|it| arg.to_string_lossy().starts_with(it));

@@ -88,3 +88,16 @@ async fn it_prints_what_to_do_next() {
     let answer = stdout_of(Command::new("sh").args(["-c", send]));
     assert_contains(&answer, "202");
 }
+
+#[tokio::test]
+async fn its_new_folders_are_hidden_from_git() {
+    let home = tempfile::tempdir().unwrap();
+    let (data, journal) = (home.path().join("data"), home.path().join("journal"));
+    let flag = format!("--journal-dir={}", journal.display());
+    let dev = Dev::start_with(&data, &[&flag]).await;
+    assert_eq!(dev.push("one", PUSH).await.status, StatusCode::ACCEPTED);
+    for folder in [data, journal] {
+        let rules = std::fs::read_to_string(folder.join(".gitignore"));
+        assert_eq!(rules.unwrap(), "*\n");
+    }
+}

@@ -41,7 +41,10 @@ use command::{
     output::Format,
 };
 use coordination::records::{Grant, Life, MemberRecord, MemberState, ShardMapSpec};
-use ops::kube::fence::{self, POLICY};
+use ops::{
+    kube::fence::{self, POLICY},
+    trial,
+};
 use resources::health::DetailedReport;
 
 /// Interval at which `zen-fabric check` reads the leader's Lease until it is renewed.
@@ -278,7 +281,14 @@ pub async fn check_fleet(
         findings.extend(check_missing_gateways(&missing));
     }
     match fleet_client.read(streams).await {
-        Ok(fleet) => findings.extend(check_members(&fleet)),
+        Ok(fleet) => {
+            findings.extend(check_members(&fleet));
+            if is_trial(&fleet.leases) {
+                writeln!(streams.err, "note: {}", trial::NO_REMEDIATIONS)?;
+                // It must lack the admission policy, which would refuse its statuses.
+                return Ok(findings);
+            }
+        }
         Err(error) => findings.push(Finding::failed(Failure::from(error).in_one_line())),
     }
     if let Some(exists) = fleet_client.has_policy(POLICY).await {
@@ -289,6 +299,12 @@ pub async fn check_fleet(
         ));
     }
     Ok(findings)
+}
+
+/// Returns whether `zen-fabric dev` runs all live cores, on a real cluster.
+fn is_trial(leases: &[MemberRecord]) -> bool {
+    let mut live = leases.iter().filter(|it| it.life == Life::Live).peekable();
+    live.peek().is_some() && live.all(|it| it.build.ends_with(trial::BUILD_SUFFIX))
 }
 
 /// Checks whether the leader is alive: its Lease's `resourceVersion` must change within `timeout`. No clock is

@@ -280,7 +280,7 @@ pub struct RemediationRuleStatus {
     #[serde(default)]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub passed_over: i64,
-    /// Number of Observations that the rule gave up: they waited for a day, found an automatic rule full, or still waited when the rule became automatic. They also count in `passedOver`.
+    /// Number of Observations that the rule gave up: they waited for a day, found an automatic rule full, still waited when the rule became automatic, or came in a trial of `dev`. They also count in `passedOver`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub missed: Option<i64>,

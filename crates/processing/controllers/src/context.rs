@@ -109,6 +109,8 @@ pub struct Context {
     pub pod_uid: String,
     /// This core's service account. It is empty at first: the controllers ask for it.
     pub account: OnceCell<Option<CoreAccount>>,
+    /// True if `zen-fabric dev` runs this core on a real cluster, where it must change no workload.
+    pub is_trial: bool,
     pub tasks: Tasks,
     /// Cancelled when the core begins to shut down.
     pub draining: CancellationToken,
@@ -125,8 +127,13 @@ impl fmt::Debug for Context {
 impl Context {
     /// Asks the API server for this core's service account, and retries until it answers or the core stops.
     /// Controllers need the account before they act for one namespace in another.
+    ///
+    /// A trial takes that of a default installation. Its user may be a service account too, which no grant knows.
     pub async fn load_core_account(&self) {
         let asking = self.account.get_or_init(async || {
+            if self.is_trial {
+                return Some(CoreAccount::of_default_installation());
+            }
             loop {
                 match CoreAccount::ask(&self.client).await {
                     Ok(account) => return account,

@@ -43,13 +43,10 @@ pub(crate) fn users(context: &Context, source: ClusterSource<'_>, namespace: &st
     accounts::users(None, ACCOUNT, namespace)
 }
 
-/// Returns those for reading beyond `namespace`. A core that runs as a person, as in `zen-fabric dev --kubeconfig`, takes
-/// the accounts of a default installation, which are those that `zen-fabric init` grants.
+/// Returns those for reading beyond `namespace`. A core that runs as a person takes the accounts of a default
+/// installation.
 pub(crate) fn cluster_users(context: &Context, namespace: &str) -> Vec<String> {
-    let default = CoreAccount {
-        namespace: "zen-system".to_owned(),
-        name: "zen-fabric-core".to_owned(),
-    };
+    let default = CoreAccount::of_default_installation();
     accounts::users(
         Some(context.core_account().unwrap_or(&default)),
         ACCOUNT,

@@ -7,7 +7,7 @@ use kube::Client;
 use prometheus::Registry;
 use tokio::sync::OnceCell;
 
-use crate::{log::GatewayJournal, presence, shared::Shared};
+use crate::{log::GatewayJournal, presence, shared::Shared, start::Options};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use controllers::{
     Context, Gateway, JournalRole, Ownership, RecentGateway, destinations, remediation, sessions,
@@ -25,7 +25,7 @@ use resources::status::WriteLimit;
 pub(super) fn spawn(
     shared: &Arc<Shared>,
     client: Client,
-    pod_uid: String,
+    options: &Options,
     registry: &Registry,
     tasks: &Tasks,
 ) -> prometheus::Result<Arc<Context>> {
@@ -37,8 +37,9 @@ pub(super) fn spawn(
         client,
         status_writes: WriteLimit::default(),
         clock: Arc::clone(&shared.clock),
-        pod_uid,
+        pod_uid: options.pod_uid.clone(),
         account: OnceCell::new(),
+        is_trial: options.is_trial,
         tasks: tasks.clone(),
         draining: shared.draining.clone(),
         stop: shared.stop.clone(),

@@ -68,6 +68,8 @@ pub struct Options {
     pub max_observations_origin: Option<config::Origin>,
     /// Lease that records whether an upgraded cluster keeps a more generous limit. `None`: the limit applies as it is.
     pub limit_lease: Option<DecisionLease>,
+    /// True for a core of `zen-fabric dev` on a real cluster.
+    pub is_trial: bool,
 }
 
 impl Options {
@@ -82,6 +84,7 @@ impl Options {
             max_observations: engine.max_observations,
             max_observations_origin: engine.max_observations_origin,
             limit_lease: None,
+            is_trial: false,
         }
     }
 
@@ -141,8 +144,7 @@ impl Engine {
         let stop = tasks.token().child_token();
         let shared = Arc::new(Shared::new(&options, &ports, registry, stop)?);
         registry.register(Box::new(ClosedEndpoints::new(&shared)?))?;
-        let pod_uid = options.pod_uid.clone();
-        let context = context::spawn(&shared, ports.client, pod_uid, registry, tasks)?;
+        let context = context::spawn(&shared, ports.client, &options, registry, tasks)?;
         let (sender, notices) = mpsc::channel(NOTICE_CAPACITY);
         let handle = Handle {
             shared,

@@ -19,7 +19,7 @@ impl Flags {
         self.0.get(name).map(String::as_str)
     }
 
-    /// Adds a flag, as if the user had given it. For tests.
+    /// Adds a flag, as if the user had given it.
     #[must_use]
     pub fn with(mut self, name: &'static str, value: impl Into<String>) -> Self {
         self.0.insert(name, value.into());

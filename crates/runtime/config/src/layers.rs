@@ -77,12 +77,13 @@ pub const ENV_PREFIX: &str = "ZEN_FABRIC_";
 const RING_VARIABLE: &str = "ZEN_RING";
 
 /// Settings that each process needs for itself, such as its data directory. `dev` doesn't pass them on to its cores.
-const PER_PROCESS_SETTINGS: [&str; 5] = [
+const PER_PROCESS_SETTINGS: [&str; 6] = [
     "data-dir",
     "ready-file",
     "admin-bind",
     "admin-port",
     "kubeconfig",
+    "context",
 ];
 
 impl LoadedConfig {

@@ -84,6 +84,18 @@ impl Gateway {
     }
 }
 
+impl Fleet {
+    /// Returns the availability zone of this replica; `local` if the setting is empty, as on a node without a zone.
+    #[must_use]
+    pub fn zone(&self) -> &str {
+        if self.zone.is_empty() {
+            settings::NO_ZONE
+        } else {
+            &self.zone
+        }
+    }
+}
+
 impl Config {
     #[must_use]
     pub fn journal_dir(&self) -> PathBuf {

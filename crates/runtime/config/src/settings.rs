@@ -22,7 +22,7 @@ use base::with_defaults;
 pub const CORES_DIR: &str = "cores";
 
 /// Zone name of all replicas on nodes without a zone. They count as being in one zone.
-const NO_ZONE: &str = "local";
+pub(crate) const NO_ZONE: &str = "local";
 
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
@@ -297,14 +297,20 @@ settings! {
     pub struct ApiServer in api {
         /// Port of the embedded Kubernetes API; 0 picks a free one
         "api-port" DEV "PORT" => port: u16 = 8082,
-        /// Kubeconfig of the cluster; default: the cluster of this Pod, and for `dev` the embedded API
+        /// Kubeconfig of the cluster, or several as in KUBECONFIG; default: the cluster of this Pod, and for `dev` the embedded API
         "kubeconfig" EVERY "FILE" => kubeconfig: Option<PathBuf> = None,
-        /// Context of --kubeconfig; default: its current one
+        /// Context of --kubeconfig; default: its current one. Without --kubeconfig, `dev` looks it up as kubectl does
         "context" EVERY "NAME" => context: Option<String> = None,
         /// Install the CRDs into the cluster of --kubeconfig
         "install-crds" DEV SWITCH => install_crds: bool = false,
         /// Send three events to the sample Ingestor, so that the web UI has some to show. In a clone of the repository, also offer a sample scan
         "sample-events" DEV SWITCH => sample_events: bool = false,
+        no flag:
+        /// The only address that the kubeconfig may name. `dev` gives its cores the one at which it has begun.
+        required_server: Option<String> = None,
+        no flag:
+        /// True for a core of `dev` on a real cluster.
+        is_trial: bool = false,
     }
 
     /// Settings of the journal, which makes accepted events durable.
@@ -485,16 +491,4 @@ settings! {
 /// Returns the largest `maxBodyBytes` that an Ingestor may set for its endpoint.
 pub(crate) fn max_ingestor_body() -> Bytes {
     Bytes(u64::from(BODY_BYTES))
-}
-
-impl Fleet {
-    /// Returns the availability zone of this replica; `local` if the setting is empty, as on a node without a zone.
-    #[must_use]
-    pub fn zone(&self) -> &str {
-        if self.zone.is_empty() {
-            NO_ZONE
-        } else {
-            &self.zone
-        }
-    }
 }

@@ -28,4 +28,5 @@ pub mod telemetry;
 pub mod threads;
 #[doc(hidden)]
 pub mod traffic;
+pub mod trial;
 pub mod undelivered;

@@ -3,15 +3,14 @@
 use std::collections::BTreeSet;
 
 use api::ingestor::Informer;
+pub(super) use ops::kube::accounts::{
+    DEFAULT_NAME as CORE_ACCOUNT, DEFAULT_NAMESPACE as SYSTEM_NAMESPACE,
+};
 use serde_json::{Value, json};
 
 use super::{Choices, parse_name};
 
 const GROUP: &str = "rbac.authorization.k8s.io";
-
-/// The namespace and the cores' `ServiceAccount` of a default installation.
-pub(super) const SYSTEM_NAMESPACE: &str = "zen-system";
-pub(super) const CORE_ACCOUNT: &str = "zen-fabric-core";
 
 /// The gateways' `ServiceAccount`.
 #[derive(Clone, Debug)]

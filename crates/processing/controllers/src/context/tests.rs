@@ -55,6 +55,7 @@ fn context_of(core: &Arc<Core>) -> Context {
         clock: Arc::new(SystemClock),
         pod_uid: "p".into(),
         account: OnceCell::new(),
+        is_trial: false,
         tasks: Tasks::new(),
         draining: CancellationToken::new(),
         stop: CancellationToken::new(),

@@ -18,9 +18,12 @@ use super::{
 use crate::{Context, conditions::ConditionState, conditions::to_timestamp};
 use api::{RemediationStatus, ZenAgentRemediation, condition::ConditionType, remediation::Phase};
 use base::{IngestorUid, Millis};
-use ops::kube::{
-    call::{self, Call},
-    failure::Verb,
+use ops::{
+    kube::{
+        call::{self, Call},
+        failure::Verb,
+    },
+    trial,
 };
 use remedy::{
     Refusal,
@@ -241,6 +244,11 @@ impl StepRunner<'_> {
     async fn run(&self, step: Step) -> StepResult {
         if self.context.status_owner(self.namespace_uid).is_none() {
             return Ok(StepOutcome::RetryAfter(BLOCKED_RETRY));
+        }
+        // Ending a remediation, and removing it, leave its target alone.
+        if self.context.is_trial && !matches!(step, Step::End(_) | Step::Remove) {
+            let refusal = Refusal::new(trial::REASON, trial::NO_REMEDIATIONS);
+            return self.report_blocked(refusal).await;
         }
         match step {
             Step::Propose => {

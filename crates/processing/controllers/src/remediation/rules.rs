@@ -278,6 +278,7 @@ impl RuleLoop {
                 continue;
             };
             let outcome = match &job_spec {
+                _ if self.context.is_trial => Outcome::Missed,
                 Some(run) => {
                     self.start_job_when_possible(&observation, &target.name, run)
                         .await

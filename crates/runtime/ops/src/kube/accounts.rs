@@ -11,6 +11,10 @@ use super::{
     failure::{Failure, Verb},
 };
 
+/// The namespace and the name of the cores' service account in a default installation.
+pub const DEFAULT_NAMESPACE: &str = "zen-system";
+pub const DEFAULT_NAME: &str = "zen-fabric-core";
+
 /// The service account as which this core runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CoreAccount {
@@ -19,6 +23,15 @@ pub struct CoreAccount {
 }
 
 impl CoreAccount {
+    /// Returns the account of a default installation, for which `zen-fabric init --rbac` writes its grants.
+    #[must_use]
+    pub fn of_default_installation() -> Self {
+        Self {
+            namespace: DEFAULT_NAMESPACE.to_owned(),
+            name: DEFAULT_NAME.to_owned(),
+        }
+    }
+
     /// Asks the API server for the service account as which this process runs. Returns `None` if it runs as another
     /// user, such as that of a kubeconfig.
     pub async fn ask(client: &Client) -> Result<Option<Self>, Failure> {

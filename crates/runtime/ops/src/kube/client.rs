@@ -39,6 +39,10 @@ pub enum Error {
         missing: String,
         known: String,
     },
+    #[error(
+        "the kubeconfig now names the server {found}, and `zen-fabric dev` has begun on {required}: restore the kubeconfig, or start `dev` again"
+    )]
+    OtherServer { found: String, required: String },
     #[error("{0} is no URL of a proxy: write http://HOST:PORT, or the same with https or socks5")]
     Proxy(&'static str),
     /// No kubeconfig was named, and the process runs in no Pod.
@@ -70,19 +74,20 @@ pub async fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
 
 /// Returns a client for the cluster that the settings of a process name, and that cluster's address.
 pub fn for_settings(api: &config::ApiServer) -> Result<(Client, String), Error> {
-    match &api.kubeconfig {
-        Some(path) => from_context(path, api.context.clone()),
-        None => in_cluster(),
+    let Some(path) = &api.kubeconfig else {
+        return in_cluster();
+    };
+    let (client, found) = from_context(path, api.context.clone())?;
+    match api.required_server.clone() {
+        Some(required) if required != found => Err(Error::OtherServer { found, required }),
+        Some(_) | None => Ok((client, found)),
     }
 }
 
-/// Connects by a context of one kubeconfig. Proxies are no settings: they come from the variables of the process.
-fn from_context(path: &Path, context: Option<String>) -> Result<(Client, String), Error> {
-    let variables = std::env::vars_os()
-        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-    let environment: Vec<_> = variables.collect();
-    let files = vec![path.to_owned()];
-    Selection { files, context }.connect(&environment)
+/// Connects by a context of the kubeconfigs in `list`. Proxies are no settings: they come from the variables of the
+/// process.
+fn from_context(list: &Path, context: Option<String>) -> Result<(Client, String), Error> {
+    Selection::of_list(list, context).connect(&config::environment())
 }
 
 /// Returns a client for the cluster that `kubeconfig` names, or else for the one in which this process runs. Also

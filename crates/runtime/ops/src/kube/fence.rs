@@ -111,9 +111,14 @@ pub(super) async fn get_optional<T: DeserializeOwned>(
 /// Returns whether the API server has both the admission policy [`POLICY`], which refuses status writes of replaced
 /// cores, and its binding.
 pub async fn is_installed(client: &Client) -> Result<bool, Failure> {
+    has_policy(client, POLICY).await
+}
+
+/// Returns whether the API server has both the admission policy `name` and its binding.
+pub async fn has_policy(client: &Client, name: &str) -> Result<bool, Failure> {
     for kind in KINDS {
-        let uri = format!("{}/{POLICY}", collection(kind));
-        let call = Call::new(Verb::Get, format!("{kind} {POLICY}"), uri);
+        let uri = format!("{}/{name}", collection(kind));
+        let call = Call::new(Verb::Get, format!("{kind} {name}"), uri);
         match call::send(client, call).await {
             Ok(_) => {}
             Err(failure) if failure.cause.code() == Some(404) => return Ok(false),

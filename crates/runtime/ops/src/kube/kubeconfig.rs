@@ -1,6 +1,9 @@
 //! Chooses a cluster as `kubectl` does: by a context of one or several kubeconfigs.
 
-use std::path::{Path, PathBuf};
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
 
 use http::Uri;
 use kube::{
@@ -22,6 +25,27 @@ pub struct Selection {
 }
 
 impl Selection {
+    /// Selects from one file, or from several that `list` names as the variable `KUBECONFIG` does.
+    #[must_use]
+    pub fn of_list(list: &Path, context: Option<String>) -> Self {
+        // The name of a file may have a colon.
+        let files = if list.exists() {
+            vec![list.to_owned()]
+        } else {
+            let listed = env::split_paths(list);
+            listed.filter(|it| !it.as_os_str().is_empty()).collect()
+        };
+        Self { files, context }
+    }
+
+    /// Names the context that is chosen now, so that a later `kubectl config use-context` has no effect.
+    pub fn with_fixed_context(mut self) -> Result<Self, Error> {
+        if self.context.is_none() {
+            self.context = self.read()?.current_context;
+        }
+        Ok(self)
+    }
+
     /// Returns a client for the cluster, and that cluster's address. `environment` may name a proxy.
     pub fn connect(&self, environment: &[(String, String)]) -> Result<(Client, String), Error> {
         let kubeconfig = self.read()?;

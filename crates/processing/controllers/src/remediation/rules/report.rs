@@ -15,6 +15,7 @@ use crate::{
 };
 use api::{RemediationRule, RemediationRuleStatus};
 use base::Millis;
+use ops::trial;
 use remedy::{cause::TARGET_GONE, jobs::hourly, steps::parse_time};
 use resources::status::{Target, replace_or_get};
 
@@ -121,6 +122,9 @@ impl RuleLoop {
         };
         let feed_state = self.informer.feed.state();
         let ready = match (feed_state, &self.wait_reason, self.recent_trouble()) {
+            _ if self.context.is_trial => {
+                ConditionState::not_ok(trial::REASON, trial::NO_REMEDIATIONS)
+            }
             _ if accepted.is_true == Some(false) => accepted.clone(),
             (FeedState::Stands(SourceError::Forbidden(verb)), ..) => {
                 let why = format!("cores may not {verb} Observations: apply deploy/rbac/core.yaml");
