@@ -443,13 +443,14 @@ async fn assert_waiting_events_are_whole(journal: &Wal) {
 async fn assert_dead_letters_are_whole(journal: &Wal) {
     let (mut ids, mut cancelled) = (Vec::new(), Vec::new());
     for summary in journal.letters(None, 100).await {
-        let (id, letter) = (summary.event_id, journal.letter(summary.id).await.unwrap());
-        assert_eq!(text(&letter.event.body), body_of(&id));
+        let id = summary.event_id.strip_prefix("header/").unwrap();
+        let letter = journal.letter(summary.id).await.unwrap();
+        assert_eq!(text(&letter.event.body), body_of(id));
         // The stored reason of a cancelled dead letter.
         if &*letter.letter.reason == "Skipped" {
-            cancelled.push(id.to_string());
+            cancelled.push(id.to_owned());
         }
-        ids.push(id.to_string());
+        ids.push(id.to_owned());
     }
     assert_eq!(
         sorted(ids).join(" "),
