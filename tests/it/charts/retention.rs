@@ -49,8 +49,8 @@ fn dead_letters_have_only_the_age_that_the_user_has_chosen() {
             &[week],
         ),
         (
-            r#""deadLetterAge":"never","extraArgs":["--journal-letter-age","7d"]"#,
-            &[flag],
+            r#""deadLetterAge":"never","extraArgs":["--journal-letter-age=7d"]"#,
+            &[week],
         ),
         (r#""extraArgs":["--journal-letter-bytes=1GiB"]"#, &[never]),
         (

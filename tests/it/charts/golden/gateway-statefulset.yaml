@@ -66,45 +66,6 @@ spec:
       # Longer than --grace-period, within which the process ends by itself. There is no preStop hook: the
       # process waits for balancers itself, and tells clients meanwhile to close their connections.
       terminationGracePeriodSeconds: 60
-      initContainers:
-        - name: certify
-          image: zen-fabric:0.8.0
-          imagePullPolicy: IfNotPresent
-          restartPolicy: Always
-          args:
-            - certify
-            - peer
-            - --ca=/etc/zen-fabric/ca
-            - --out=/etc/zen-fabric/peer
-            - --fleet=zen-fabric
-            - --role=gateway
-            - --pod-name=$(POD_NAME)
-            - --watch
-            - "--admin-bind=0.0.0.0"
-            - --admin-port=8085
-          env:
-            - name: POD_NAME
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-          ports:
-            - { name: certify, containerPort: 8085 }
-          startupProbe:
-            httpGet: { path: /readyz, port: certify }
-            periodSeconds: 1
-            failureThreshold: 60
-          livenessProbe:
-            httpGet: { path: /livez, port: certify }
-            timeoutSeconds: 5
-            failureThreshold: 6
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: { drop: [ALL] }
-          resources:
-            requests: { cpu: 5m, memory: 16Mi }
-            limits: { memory: 64Mi }
-          volumeMounts:
-            - { name: peer-ca, mountPath: /etc/zen-fabric/ca, readOnly: true }
-            - { name: peer, mountPath: /etc/zen-fabric/peer }
       containers:
         - name: gateway
           image: zen-fabric:0.8.0
@@ -127,6 +88,8 @@ spec:
             - "--gateway-bind=0.0.0.0"
             - "--journal-bind=0.0.0.0"
             - --journal-total-bytes=8533MiB
+            - --journal-letter-age=3650d
+            - --keep-removed-history
             - "--public-url=http://zen-fabric-gateway.zen-system.svc"
             - --allow-plain-http
           ports:
@@ -158,7 +121,5 @@ spec:
             - { name: data, mountPath: /var/lib/zen-fabric }
             - { name: peer, mountPath: /etc/zen-fabric/peer, readOnly: true }
       volumes:
-        - name: peer-ca
-          secret: { secretName: zen-fabric-peer-ca }
         - name: peer
-          emptyDir: { medium: Memory, sizeLimit: 1Mi }
+          secret: { secretName: zen-fabric-peer-gateway }

@@ -1,5 +1,5 @@
-# Before the first Pod starts, this Job makes the CA that its certificate comes from. Where the Secret is
-# there already it changes nothing, so it may run at each upgrade.
+# Before the first Pod starts, this Job makes the CA that its certificate comes from. It keeps a CA that is
+# there already, so it may run at each upgrade. It also issues the certificate that gateways share.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -42,6 +42,10 @@ rules:
     resources: [secrets]
     resourceNames: [zen-fabric-peer-ca]
     verbs: [get]
+  - apiGroups: [""]
+    resources: [secrets]
+    resourceNames: [zen-fabric-peer-gateway]
+    verbs: [patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -107,6 +111,7 @@ spec:
             - certify
             - ca
             - --secret=zen-fabric-peer-ca
+            - --gateway-secret=zen-fabric-peer-gateway
             - --namespace=zen-system
             - --fleet=zen-fabric
           securityContext:
