@@ -23,6 +23,7 @@ mod constants;
 mod escapes;
 mod eval;
 mod functions;
+mod guards;
 mod json;
 mod lexer;
 mod literals;
@@ -40,6 +41,7 @@ use std::sync::Arc;
 
 pub use budget::{Budget, Fault};
 pub use functions::{json_text, scalar_text};
+pub use guards::UnguardedRead;
 pub use json::{DEPTH, check_json, from_json};
 #[doc(hidden)]
 pub use literals::Literals;

@@ -179,7 +179,7 @@ impl Node {
         bytes
     }
 
-    pub(super) fn for_each_child(&self, visit: &mut dyn FnMut(&Self)) {
+    pub(super) fn for_each_child<'a>(&'a self, visit: &mut dyn FnMut(&'a Self)) {
         match &self.kind {
             Kind::Const(_) | Kind::Variable(_) | Kind::Local { .. } => {}
             Kind::Select { operand, .. }
