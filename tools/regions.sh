@@ -62,7 +62,7 @@ start() { # region
     at=$(first "$1")
     rm -f "$dir/$1.json"
     "$program" dev --replicas 1 --data-dir "$dir/$1" --ready-file "$dir/$1.json" --region "$1" \
-        --regions "$dir/regions.yaml" --region-port $((at + 5)) --gateway-port "$at" \
+        --cluster-name local --regions "$dir/regions.yaml" --region-port $((at + 5)) --gateway-port "$at" \
         --admin-port $((at + 1)) --api-port $((at + 2)) \
         ${store_pid:+--store "s3://zen/$1"} "${store_flags[@]}" </dev/null >"$dir/$1.log" 2>&1 &
     pid[$1]=$!

@@ -19,7 +19,8 @@ imagePullSecrets: []
 fleet: zen-fabric
 # Region in which the fleet runs.
 region: local
-# Name that begins each title in Slack, Teams and PagerDuty, and each default key of an incident. Empty: none.
+# Name that begins each title in Slack, Teams and PagerDuty, and each key of an incident: up to 100 letters, digits,
+# `-`, `_` and `.`. Regions need it, and share one. Empty: default keys begin with a hash of the UID of kube-system.
 clusterName: ""
 
 # Overrides the full name of all resources.

@@ -1,5 +1,7 @@
 # Values of the chart that are the same in every region. What differs is in the region's own file.
 fleet: zen-fabric
+# Begins titles in chats and the keys of incidents. Regions share it, so that any of them can resolve an incident.
+clusterName: production
 # The registry that all clusters pull from. In the archive of a release, this is the release's.
 image:
   repository: images.example.com/zen-fabric

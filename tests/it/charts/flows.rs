@@ -163,6 +163,7 @@ fn policies_allow_only_needed_flows() {
         "--set=drill.enabled=true",
         "--set=gateway.ring.enabled=true",
         "--set=teams.enabled=true,teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
+        "--set=clusterName=production",
         "--set=regions.all.local.address=local.example.com:8085",
         "--set=regions.all.us.address=us.example.com:9443,regions.all.us.ca=x",
     ];

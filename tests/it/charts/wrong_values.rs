@@ -23,6 +23,7 @@ fn invalid_value_is_named_by_its_path() {
         ("gateway.persistence.size", "10G"),
         ("peerTls.mode", "builtIn"),
         ("fleet", "Mine"),
+        ("clusterName", "prod/eu"),
         ("gateway.publicUrl", "hooks.example.com"),
         ("regions.all.local.address", "local.example.com"),
         ("gateway.tenants.replayWindow", "3w"),
@@ -96,6 +97,10 @@ const MISTAKES: &[(&str, &[&str])] = &[
     (
         "regions.all.local.address=a.example.com:8085,regions.all.us.address=b.example.com:8085",
         &["regions.all.us.ca", "make handover"],
+    ),
+    (
+        "regions.all.local.address=a.example.com:8085",
+        &["clusterName is needed with regions.all"],
     ),
     (
         "sources[0].namespace=a,sources[0].resources[0]=ConfigMaps",

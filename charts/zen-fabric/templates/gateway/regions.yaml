@@ -8,6 +8,9 @@
 {{- fail (printf "regions.all.%s.ca is needed: the certificate of the CA there that issues the certificates of gateways. With the built-in one, `make handover` in deploy/regions reads it from each cluster" $region) }}
 {{- end }}
 {{- end }}
+{{- if not .Values.clusterName }}
+{{- fail "clusterName is needed with regions.all: one name for all these regions, such as production, so that any of them can resolve an incident in PagerDuty that another has opened" }}
+{{- end }}
 {{- $name := printf "%s-regions" (include "zen-fabric.fullname" .) }}
 # The regions, and the authorities by which their gateways are known.
 apiVersion: v1

@@ -215,7 +215,7 @@ impl PreparedGateway {
         Self { regions, ..self }
     }
 
-    /// Sets the name that begins the titles of messages to people, and the default keys of incidents.
+    /// Sets the name that begins the titles of messages to people, and the keys of incidents.
     #[doc(hidden)]
     #[must_use]
     pub fn in_cluster(mut self, name: Option<&str>) -> Self {

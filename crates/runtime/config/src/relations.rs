@@ -82,6 +82,16 @@ pub(super) fn role_problems(
     problems.0
 }
 
+/// Returns whether a text can name the cluster in titles and keys. It has no `/`, which ends the name in a key.
+fn is_cluster_name(text: &str) -> bool {
+    /// EKS allows the longest names.
+    const MAX_LENGTH: usize = 100;
+    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
+    text.len() <= MAX_LENGTH
+        && text.starts_with(|it: char| it.is_ascii_alphanumeric())
+        && text.chars().all(is_allowed)
+}
+
 /// Checks the settings of the fleet (all gateways and cores of one installation). Its names must be DNS names, because
 /// they become parts of the names of objects and of certificates.
 fn check_fleet(config: &Config, problems: &mut Problems) {
@@ -100,9 +110,8 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
         problems.require(is_valid, name, message);
     }
     let cluster = config.ring.cluster_name.as_deref();
-    let message = "must be a DNS label: lower-case letters, digits and `-`, 63 characters at most";
-    let is_label = |text: &str| text.len() <= LABEL && is_subdomain(text) && !text.contains('.');
-    problems.require(cluster.is_none_or(is_label), "cluster-name", message);
+    let message = "must begin with a letter or digit, and have only those, `-`, `_` and `.`, 100 characters at most";
+    problems.require(cluster.is_none_or(is_cluster_name), "cluster-name", message);
     let pod = fleet.pod_name.as_deref();
     let message =
         "must be a Pod's name: lower-case letters, digits, `-` and `.`, 253 characters at most";

@@ -393,7 +393,8 @@ settings! {
         "ring-port" SERVED "PORT" => port: u16 = 8088,
         /// Number of gateways of the ring that store the events of one endpoint; 0 means all
         "ring-gateways-per-endpoint" SERVED "NUMBER" => #[doc(hidden)] gateways_per_endpoint: usize = 0,
-        /// Name that begins each title in Slack, Teams and PagerDuty, and each default key of an incident
+        /// Name that begins each title in Slack, Teams and PagerDuty, and each key of an incident. Without it, default
+        /// keys begin with a hash of the UID of kube-system
         "cluster-name" GATEWAY "NAME" => #[doc(hidden)] cluster_name: Option<String> = None,
     }
 

@@ -313,6 +313,17 @@ fn fleet_and_pod_fit_into_the_name_of_a_lease() {
 }
 
 #[test]
+fn a_cluster_may_have_its_real_name() {
+    let is_taken = |name: &str| load(&format!("--cluster-name={name}")).is_ok();
+    for name in ["Production", "prod_eu", "prod.k8s.local", &"x".repeat(100)] {
+        assert!(is_taken(name), "{name}");
+    }
+    for name in ["prod/eu", "-prod", "<!here>", "pr\u{f6}d", &"x".repeat(101)] {
+        assert!(!is_taken(name), "{name}");
+    }
+}
+
+#[test]
 fn flag_bounds_match_shardmap_schema() {
     let weights = [0, 1, 100, 10_000, 10_001];
     let pods = ["core-0", "a.b", "a..b", "a.-b", "A", "a_b", "core-0#1"];

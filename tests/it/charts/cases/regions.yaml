@@ -1,5 +1,6 @@
 # after values-ha.yaml
 region: eu
+clusterName: production
 networkPolicy: { apiServer: [10.0.0.1/32] }
 regions:
   all:
