@@ -34,6 +34,7 @@ const PURE: &[&str] = &[
     "crates/processing/controllers/src/kstatus.rs",
     "crates/processing/controllers/src/lost_gateways/losses.rs",
     "crates/processing/controllers/src/destinations/status.rs",
+    "crates/processing/controllers/src/destinations/when_failed.rs",
     "crates/processing/controllers/src/ingestors/index.rs",
     "crates/processing/controllers/src/observations/watch_clock.rs",
     "crates/processing/controllers/src/rights.rs",

@@ -1,5 +1,7 @@
 //! Tests the requests that Destinations send, with receivers on the loopback interface.
 
+mod when;
+
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
 use k8s_openapi::api::{
@@ -80,6 +82,23 @@ async fn create(dev: &Dev, name: &str, spec: Value) {
 async fn create_secret(dev: &Dev, name: &str, value: &str) {
     let secret = json!({ "metadata": { "name": name }, "stringData": { "value": value } });
     dev.api::<Secret>().await.create_from(secret).await;
+}
+
+/// The fields of all receivers of Observations.
+const KINDS: [&str; 4] = ["webhook", "slack", "teams", "pagerDuty"];
+
+/// Creates a Destination with a new receiver. Its name is `kind` in lower case.
+async fn create_of_kind(dev: &Dev, kind: &str, mut spec: Value) -> Receiver {
+    let receiver = Receiver::new();
+    let (url, name) = (&receiver.url, kind.to_lowercase());
+    create_secret(dev, &name, url).await;
+    spec[kind]["secretRef"] = json!({ "name": name });
+    if kind == "pagerDuty" {
+        list_receiver(dev, url).await;
+        spec[kind]["url"] = json!(url);
+    }
+    create(dev, &name, spec).await;
+    receiver
 }
 
 /// Creates an Ingestor, for which `spec` is a merge patch. Returns its URL.
@@ -349,6 +368,40 @@ async fn pagerduty_gets_singles_and_batches_are_lists() {
     assert!(names.eq(["down", "odd", "up"]));
 }
 
+/// Creates an alert, and returns the key of the next event that PagerDuty gets.
+async fn next_incident_key(dev: &Dev, pager: &Receiver) -> String {
+    let count = pager.bodies().len();
+    observe(dev, &format!("alert-{count}"), "critical").await;
+    let event = found("PagerDuty gets it", async || {
+        pager.bodies().get(count).cloned()
+    })
+    .await;
+    event["dedup_key"].as_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn clusters_without_names_share_no_incident() {
+    let mut keys = Vec::new();
+    for _ in 0..2 {
+        let (dir, dev) = Dev::fresh(&["--replicas=1"]).await;
+        let pager = create_of_kind(&dev, "pagerDuty", json!({})).await;
+        let key = next_incident_key(&dev, &pager).await;
+        dev.kill();
+        let dev = Dev::start_with(&dir.path().join("data"), &["--replicas=1"]).await;
+        assert_eq!(next_incident_key(&dev, &pager).await, key);
+        keys.push(key);
+    }
+    assert_ne!(keys[0], keys[1]);
+}
+
+#[tokio::test]
+async fn a_clusters_name_begins_the_users_incident_key() {
+    let (_dir, dev) = Dev::fresh(&["--replicas=1", "--cluster-name=Prod_1.eu"]).await;
+    let spec = json!({ "pagerDuty": { "key": "event.eventType" } });
+    let pager = create_of_kind(&dev, "pagerDuty", spec).await;
+    assert_eq!(next_incident_key(&dev, &pager).await, "Prod_1.eu/test");
+}
+
 #[tokio::test]
 async fn all_namespaces_sends_those_of_others() {
     let (_dir, dev) = Dev::fresh(&[]).await;
@@ -409,17 +462,8 @@ fn ends(message: &Value) -> Vec<bool> {
 async fn alert_changes_arrive_in_order_despite_kills() {
     let (_dir, dev) = Dev::fresh(&["--replicas=2"]).await;
     let mut receivers = Vec::new();
-    for kind in ["webhook", "slack", "teams", "pagerDuty"] {
-        let receiver = Receiver::new();
-        let (url, name) = (&receiver.url, kind.to_lowercase());
-        create_secret(&dev, &name, url).await;
-        let mut to = json!({ "secretRef": { "name": name } });
-        if kind == "pagerDuty" {
-            list_receiver(&dev, url).await;
-            to["url"] = json!(url);
-        }
-        create(&dev, &name, json!({ kind: to, "every": "1s" })).await;
-        receivers.push(receiver);
+    for kind in KINDS {
+        receivers.push(create_of_kind(&dev, kind, json!({ "every": "1s" })).await);
     }
     let spec = json!({
         "normalize": {

@@ -256,7 +256,7 @@ fn quoting_faults(document: &Document) -> Vec<Complaint> {
 /// Checks the CEL expressions and the signature of a Destination. `object` has the defaults, unlike `as_written`.
 fn check_destination(object: Value, as_written: &Value) -> Result<(), Complaint> {
     let spec = parse::<Destination>(object)?.spec;
-    Rules::new(&spec).map_err(|(field, why)| error(format!("spec.{field}"), why))?;
+    let rules = Rules::new(&spec).map_err(|(field, why)| error(format!("spec.{field}"), why))?;
     let Some(receiver) = spec.receiver() else {
         return Ok(());
     };
@@ -295,9 +295,19 @@ fn check_destination(object: Value, as_written: &Value) -> Result<(), Complaint>
     if let Some(invalid) = invalid {
         return Err(error(invalid.field, invalid.why));
     }
-    if !receiver.is_chat() && as_written.pointer("/spec/every").is_some() {
+    if let Some(advice) = rules.when_advice() {
+        let why = format!("skips the Observations on which it fails: {advice}");
+        return Err(warning("spec.when", why));
+    }
+    if as_written.pointer("/spec/every").is_none() {
+        return Ok(());
+    }
+    if !receiver.is_chat() {
         let why = "has no effect: only slack and teams collect Observations into one message";
         return Err(warning("spec.every", why));
+    }
+    if let Some(pace) = delivery::slower_pace(&spec) {
+        return Err(warning("spec.every", format!("is too short: {pace}")));
     }
     Ok(())
 }

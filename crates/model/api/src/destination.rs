@@ -41,6 +41,12 @@ const URL_PATTERN: &str = "^https?://[^/?#@ ]+([/?][^# ]*)?$";
 /// Maximum length of a receiver's answer in the status of a Destination, in characters. Longer answers are cut.
 pub const ANSWER: usize = 200;
 
+/// Maximum length of the error of a Destination's `when` in its status, in characters. Longer errors are cut.
+pub const MAX_WHEN_ERROR: usize = 200;
+
+/// Digits of the largest `resourceVersion`, which has 64 bits.
+const MAX_VERSION: usize = 20;
+
 /// Maximum length of `namespace/name` of an Observation, in characters.
 const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
 
@@ -139,11 +145,11 @@ pub struct DestinationSpec {
     /// Lowest severity of the Observations that are sent.
     #[serde(default = "default_min_severity")]
     pub min_severity: Severity,
-    /// CEL expression over `event`, the Observation's `spec`, and `namespaceLabels`, the labels of its resource's namespace. Where it is false, the Observation isn't sent.
+    /// CEL expression over `event`, the Observation's `spec`, and `namespaceLabels`, the labels of its resource's namespace. An Observation is sent only where it is true. If it fails, the Observation is skipped, and counted in `status.whenFailed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
-    /// Shortest time between two messages to a chat, 1s to 24h. Each message covers all Observations since the previous one.
+    /// Shortest time between two messages to a chat, 1s to 24h. Each message covers all Observations since the previous one. Messages to Teams are also at least 15s apart, since a workflow posts no more.
     #[serde(default = "default_interval")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
@@ -180,10 +186,15 @@ impl Default for DestinationSpec {
 }
 
 impl DestinationSpec {
-    /// Returns `webhook.resendSince`.
+    /// Returns the receiver's `resendSince`.
     #[must_use]
     pub fn resend_since(&self) -> Option<&str> {
-        self.webhook.as_ref()?.resend_since.as_deref()
+        match self.receiver()? {
+            ReceiverSpec::Slack(chat) | ReceiverSpec::Teams(chat) => chat.resend_since.as_deref(),
+            ReceiverSpec::PagerDuty(pager) => pager.resend_since.as_deref(),
+            ReceiverSpec::Webhook(webhook) => webhook.resend_since.as_deref(),
+            ReceiverSpec::Forward(_) => None,
+        }
     }
 
     /// Returns whether the receiver gets the events that Ingestors forward, and no Observations.
@@ -225,6 +236,10 @@ pub struct ValueRef {
 pub struct Chat {
     /// Secret with the channel's URL. Everybody who knows this URL can write to the channel.
     pub secret_ref: ValueRef,
+    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created since then are sent again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub resend_since: Option<String>,
 }
 
 /// A service of PagerDuty.
@@ -233,7 +248,7 @@ pub struct Chat {
 pub struct PagerDuty {
     /// Secret with the integration key.
     pub secret_ref: ValueRef,
-    /// CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. Default: the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name.
+    /// CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. The cluster's name, if it has one, is put before it. Default: the cluster, the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub key: Option<String>,
@@ -245,6 +260,10 @@ pub struct PagerDuty {
     #[serde(default = "default_pagerduty_url")]
     #[schemars(length(min = 1, max = MAX_URL), regex(pattern = URL_PATTERN))]
     pub url: String,
+    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created since then are sent again. An incident that is resolved may page once more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub resend_since: Option<String>,
 }
 
 impl Default for PagerDuty {
@@ -254,6 +273,7 @@ impl Default for PagerDuty {
             key: None,
             resolve_if: None,
             url: default_pagerduty_url(),
+            resend_since: None,
         }
     }
 }
@@ -331,9 +351,16 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_LISTED_SUBSCRIBERS), extend("x-kubernetes-list-type" = "atomic"))]
     pub away_subscribers: Vec<AwaySubscriber>,
-    /// Observations that the receiver has refused. They are skipped, and not sent again.
+    /// Observations that the receiver has refused. They are skipped, and only `resendSince` sends them again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Refusals>,
+    /// Observations that are skipped because `when` failed on them. It stays until `resendSince` gets a new value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub when_failed: Option<WhenFailed>,
+    /// When a chat or PagerDuty last got a notice with the count of `whenFailed`. The next comes an hour later at the earliest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub last_notice_time: Option<String>,
     /// Position in the stream of Observations up to which all of them are sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Followed>,
@@ -341,7 +368,7 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub newest: Option<String>,
-    /// Value of `spec.webhook.resendSince` for which sending again has begun.
+    /// Value of the receiver's `resendSince` for which sending again has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub resent_since: Option<String>,
@@ -371,4 +398,30 @@ pub struct Refusals {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub last_time: Option<String>,
+}
+
+/// Observations on which a Destination's `when` has failed.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct WhenFailed {
+    /// Number of skipped Observations.
+    #[schemars(range(min = 1, max = SAFE_INTEGER))]
+    pub count: i64,
+    /// Creation time of the oldest one.
+    #[schemars(schema_with = "schema::timestamp")]
+    pub since: String,
+    /// Last skipped Observation, as `namespace/name`.
+    #[schemars(length(max = MAX_OBSERVATION_NAME))]
+    pub last: String,
+    /// Why `when` failed on the last one.
+    #[schemars(length(max = MAX_WHEN_ERROR))]
+    pub error: String,
+    /// The count in the last notice to a chat or to PagerDuty.
+    #[serde(default)]
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub announced: i64,
+    /// The `resourceVersion` up to which new Observations are counted, so that a core that takes over counts none again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = MAX_VERSION))]
+    pub version: Option<String>,
 }

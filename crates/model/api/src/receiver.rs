@@ -188,6 +188,18 @@ impl<'a> ReceiverSpec<'a> {
         sign.sns.is_some().then_some((field, why))
     }
 
+    /// Returns the path of the receiver's field `resendSince`. `None`: it gets no Observations.
+    #[must_use]
+    pub const fn resend_field(self) -> Option<&'static str> {
+        match self {
+            Self::Slack(_) => Some("spec.slack.resendSince"),
+            Self::Teams(_) => Some("spec.teams.resendSince"),
+            Self::PagerDuty(_) => Some("spec.pagerDuty.resendSince"),
+            Self::Webhook(_) => Some("spec.webhook.resendSince"),
+            Self::Forward(_) => None,
+        }
+    }
+
     /// Returns whether the receiver gets summaries for people, at most one in `spec.every`.
     #[must_use]
     pub const fn is_chat(self) -> bool {

@@ -19,6 +19,6 @@ pub mod sign;
 mod tests;
 
 pub use notify::{
-    Batching, Choice, Facts, Item, MessageContent, Metadata, Outbox, Rejection, Rules,
-    SeverityCounts, answer, event_inputs, formats,
+    Batching, Choice, Facts, Item, KeyPrefix, MessageContent, Metadata, Outbox, Rejection, Rules,
+    SeverityCounts, answer, event_inputs, formats, slower_pace,
 };

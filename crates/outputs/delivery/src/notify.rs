@@ -7,13 +7,18 @@
 //! ```
 
 pub mod answer;
+mod batching;
 mod digest;
 pub mod formats;
+mod key_prefix;
+mod notice;
 mod outbox;
 mod rules;
 
+pub use batching::{Batching, slower_pace};
 pub use digest::{MessageContent, SeverityCounts};
-pub use outbox::{Batching, Outbox, Rejection};
+pub use key_prefix::KeyPrefix;
+pub use outbox::{Outbox, Rejection};
 pub use rules::{Choice, Rules, event_inputs};
 
 use api::{Observation, observation::Severity};

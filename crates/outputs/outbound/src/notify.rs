@@ -3,6 +3,7 @@
 //! A core chooses the Observations, and the gateway the address and format. So a core reads no Secret and names no URL.
 
 mod accepted;
+mod cluster;
 mod message;
 mod rate_limit;
 
@@ -27,7 +28,7 @@ use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::sleep};
 use tracing::warn;
 
-use self::{accepted::AcceptedCache, rate_limit::RateLimit};
+use self::{accepted::AcceptedCache, cluster::Cluster, rate_limit::RateLimit};
 use crate::target::{
     RELOAD_EVERY, SignedRequest, Target,
     errors::{destination_read_error, not_sent, secret_read_error},
@@ -68,7 +69,7 @@ struct Dispatcher {
     tasks: Tasks,
     http_client: SsrfGuard,
     region: Arc<str>,
-    cluster: Option<Arc<str>>,
+    cluster: Cluster,
     allowed: AllowedReceivers,
     rate_limit: RateLimit,
     requests: FairPool,
@@ -92,7 +93,7 @@ struct DeliveryState {
     /// Receiver, the `metadata.generation` of the Destination that it was read from, and the time of reading.
     target: Option<(Target, i64, Instant)>,
     accepted: AcceptedCache,
-    /// The Destination's `webhook.resendSince` while `accepted` was filled.
+    /// The Destination's `resendSince` while `accepted` was filled.
     resend_since: Option<String>,
     connection: KeepAlive,
 }
@@ -150,7 +151,7 @@ impl Outbound {
             tasks,
             http_client: SsrfGuard::with_max_requests(options, MAX_REQUESTS.into()),
             region,
-            cluster,
+            cluster: Cluster::new(cluster),
             allowed,
             requests: FairPool::new(MAX_REQUESTS.into()),
             message_memory: FairPool::new(MAX_MESSAGES_BYTES),
@@ -237,7 +238,7 @@ impl Dispatcher {
         // A message with counts of omitted Observations isn't deduplicated, since the omitted ones may be new.
         if content.omitted_counts == SeverityCounts::default() {
             content.items.retain(|item| {
-                let incident = target.incident_key(item, self.cluster.as_deref());
+                let incident = target.incident_key(item);
                 !state.accepted.contains(item, incident.as_deref())
             });
         }
@@ -255,7 +256,7 @@ impl Dispatcher {
         let omits_sender_text = false;
         let mut style = ChatStyle {
             region,
-            cluster: self.cluster.as_deref(),
+            cluster: self.cluster.name.as_deref(),
             omits_sender_text,
         };
         let first_try = self.send_message(&target, connection, &content, namespace, style);
@@ -271,7 +272,7 @@ impl Dispatcher {
             Verdict::Accepted => {
                 let now = self.clock.instant();
                 for item in &content.items {
-                    let incident = target.incident_key(item, self.cluster.as_deref());
+                    let incident = target.incident_key(item);
                     state.accepted.add(item, incident.as_deref(), now);
                 }
             }
@@ -347,6 +348,9 @@ impl Dispatcher {
         {
             let service = call::get::<Service>(&self.client, Some(namespace), &name).await;
             target.allow_own_service(rule, service.as_ref())?;
+        }
+        if target.spec.pager_duty.is_some() {
+            target.key_prefix = Some(self.cluster.key_prefix(&self.client).await?);
         }
         Ok((target, destination.metadata.generation.unwrap_or_default()))
     }

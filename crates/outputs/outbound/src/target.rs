@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use delivery::Rules;
+use delivery::{KeyPrefix, Rules};
 use http::{HeaderValue, Uri};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use k8s_openapi::{ByteString, api::core::v1::Namespace};
@@ -62,6 +62,8 @@ const fn v4(address: Ipv4Addr, prefix: u8) -> IpNet {
 pub(crate) struct Target {
     pub(crate) spec: DestinationSpec,
     pub(crate) rules: Rules,
+    /// What begins the keys of incidents. Only PagerDuty has one.
+    pub(crate) key_prefix: Option<KeyPrefix>,
     pub(crate) uri: Uri,
     pub(crate) secret: SecretString,
     /// Further keys of `sign`, which its Secret has during a rotation.
@@ -138,6 +140,7 @@ impl Target {
         Ok(Self {
             spec,
             rules,
+            key_prefix: None,
             uri,
             secret,
             other_keys: keys.collect(),

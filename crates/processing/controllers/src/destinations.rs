@@ -22,6 +22,7 @@ mod run;
 mod skipped;
 mod status;
 mod watch;
+mod when_failed;
 
 use std::{
     collections::{BTreeSet, HashMap},

@@ -101,6 +101,23 @@ fn destination_that_can_make_no_request_is_an_error() {
 }
 
 #[test]
+fn notifications_are_warned_of_unguarded_fields_and_of_a_pace_that_teams_lacks() {
+    let teams = |field: &str| {
+        let head = "apiVersion: zen.watcher.io/v1\nkind: Destination\nmetadata: { name: a }";
+        format!("{head}\nspec:\n  teams: {{ secretRef: {{ name: a }} }}\n  {field}\n")
+    };
+    let guarded = "event.?details.?team.orValue('')";
+    assert_finds(
+        &teams("when: event.details.team == 'a'"),
+        Level::Warning,
+        guarded,
+    );
+    assert_clean(&teams(&format!("when: {guarded} == 'a'")));
+    assert_finds(&teams("every: 10s"), Level::Warning, "one message in 15s");
+    assert_clean(&teams("every: 15s"));
+}
+
+#[test]
 fn valid_document_has_no_findings() {
     assert_clean(VALID);
     assert_eq!(check(VALID).to_string(), "1 valid, 0 invalid\n");

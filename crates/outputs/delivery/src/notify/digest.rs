@@ -76,8 +76,12 @@ impl MessageContent {
     pub(crate) fn add(&mut self, item: Item) {
         self.items.push(item);
         let has_too_many = self.len() > MAX_SHOWN as u64;
-        self.items
-            .sort_by_key(|item| (has_too_many && item.is_resolved(), item.spec.severity));
+        self.items.sort_by_key(|item| {
+            // The first line is never omitted.
+            let is_observation = !item.is_when_failed_notice();
+            let is_late = has_too_many && item.is_resolved();
+            (is_observation, is_late, item.spec.severity)
+        });
         if self.items.len() > MAX_SHOWN {
             self.omit_last_by(Claim::of);
         }

@@ -11,15 +11,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use api::{DestinationSpec, duration, receiver::ReceiverSpec};
+use api::DestinationSpec;
 
 use self::{
     scan::ScanWait,
     set_aside::{MAX_STRIKES, SetAside},
 };
 use crate::notify::{
-    Item, MessageContent,
+    Batching, Item, MessageContent,
     answer::{Reply, Verdict, retry_delay},
+    batching::min_gap,
 };
 
 /// Maximum size of the Observations in one message, in bytes. A gateway takes at most 1 MiB.
@@ -31,31 +32,6 @@ const MAX_QUEUE_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 /// Pause after a batch that wasn't full. A request costs more than its Observations, and a quick receiver would get
 /// each of them alone. It leaves 12 ms of the 50 within which an Observation is to reach its receiver.
 const LINGER: Duration = Duration::from_millis(38);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Batching {
-    /// For chats: at most one message in this period, which summarizes all Observations since the last message.
-    Summary(Duration),
-    /// Each Observation in full, up to this many in a message.
-    MaxItems(usize),
-}
-
-impl Batching {
-    /// Returns how a Destination groups Observations, by its kind of receiver.
-    #[must_use]
-    pub fn for_spec(spec: &DestinationSpec) -> Self {
-        match spec.receiver() {
-            Some(ReceiverSpec::Slack(_) | ReceiverSpec::Teams(_)) => {
-                Self::Summary(duration::parse(&spec.every).unwrap_or(Duration::from_secs(10)))
-            }
-            Some(ReceiverSpec::Webhook(webhook)) => {
-                let batch = webhook.batch.and_then(|batch| batch.try_into().ok());
-                Self::MaxItems(batch.unwrap_or(1))
-            }
-            Some(ReceiverSpec::PagerDuty(_) | ReceiverSpec::Forward(_)) | None => Self::MaxItems(1),
-        }
-    }
-}
 
 /// An Observation that is skipped, since the receiver has refused it before and after it accepted a later one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +77,8 @@ enum Round {
 #[derive(Clone, Debug)]
 pub struct Outbox<P> {
     batching: Batching,
+    /// Time that the receiver needs after any request. One that failed or timed out may have counted there too.
+    min_gap: Duration,
     queue: VecDeque<Entry<P>>,
     queued_bytes: usize,
     next_summary: MessageContent,
@@ -129,6 +107,7 @@ impl<P: Clone> Outbox<P> {
     pub fn new(spec: &DestinationSpec) -> Self {
         Self {
             batching: Batching::for_spec(spec),
+            min_gap: min_gap(spec),
             queue: VecDeque::new(),
             queued_bytes: 0,
             next_summary: MessageContent::default(),
@@ -289,8 +268,16 @@ impl<P: Clone> Outbox<P> {
             }
             Attempt::SetAside(index) => skipped = self.on_set_aside_failed(now, index, reply),
         }
+        self.keep_gap_after(now);
         self.commit_if_idle();
         skipped
+    }
+
+    /// Holds the next message back for as long as the receiver needs after a request at this time.
+    pub fn keep_gap_after(&mut self, request_at: Instant) {
+        if !self.min_gap.is_zero() {
+            self.throttled_until = self.throttled_until.max(Some(request_at + self.min_gap));
+        }
     }
 
     fn on_queued_accepted(&mut self, now: Instant, message: Message<P>) {

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 
 use api::{DestinationSpec, Observation, ObservationSpec, observation::Severity};
-use cel::{AsJson, Budget, DEPTH, Inputs, Program, Scope, Value, Variable};
+use cel::{AsJson, Budget, DEPTH, Inputs, Program, Scope, UnguardedRead, Value, Variable};
 use serde_json::json;
-use sha2::{Digest as _, Sha256};
 
-use crate::notify::Item;
+use crate::notify::{Item, KeyPrefix, key_prefix::short_hash};
 
 /// Maximum number of JSON values of an Observation that expressions can read. Its `details` have at most 64 KiB.
 const MAX_VALUES: usize = 100_000;
@@ -24,14 +23,29 @@ const MAX_HOPS: u32 = 3;
 /// Source of the Observations by which Zen Fabric notifies people of its own objects.
 pub(super) const OWN_SOURCE: &str = "zen-fabric";
 
-/// Bytes of the digest in a default key. With a namespace and a source, the key stays within PagerDuty's 255 characters.
+/// Bytes of the digest in a default key. With a namespace and a source, it leaves room for the cluster's name.
 const KEY_DIGEST_BYTES: usize = 16;
+
+/// Name of the variable of `when` that has the labels of the resource's namespace.
+const LABELS: &str = "namespaceLabels";
+
+/// Fields of `event` that every Observation has.
+const REQUIRED_FIELDS: [&str; 6] = [
+    "category",
+    "count",
+    "detectedAt",
+    "eventType",
+    "severity",
+    "source",
+];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Choice {
     Send,
     /// The Destination doesn't select the Observation.
     Skip,
+    /// `when` gave neither true nor false, for this reason. The Observation isn't sent.
+    WhenFailed(String),
     /// The Observation can't be sent, for this reason.
     Refuse(String),
 }
@@ -62,7 +76,7 @@ impl Rules {
         let key = pager.and_then(|pager| pager.key.as_ref());
         let resolve_if = pager.and_then(|pager| pager.resolve_if.as_ref());
         let body = spec.webhook.as_ref().and_then(|it| it.body.as_ref());
-        let with_labels = |text| Program::compile_with(text, scope, vec!["namespaceLabels".into()]);
+        let with_labels = |text| Program::compile_with(text, scope, vec![LABELS.into()]);
         let when = spec.when.as_deref().map(with_labels).transpose();
         Ok(Self {
             min_severity: spec.min_severity,
@@ -80,8 +94,20 @@ impl Rules {
         self.uses_namespace_labels
     }
 
-    /// Decides whether to send an Observation. The second value is the error of a CEL expression, for the status. If
-    /// the filter `when` fails, the Observation is sent, so that a broken filter hides no alert.
+    /// Returns how to mend the first read in `when` that fails on Observations without that field, if it has one.
+    #[must_use]
+    pub fn when_advice(&self) -> Option<String> {
+        let may_be_missing = |path: &[&str]| match path {
+            ["event", field, ..] => !REQUIRED_FIELDS.contains(field),
+            _ => path.first() == Some(&LABELS),
+        };
+        let reads = self.when.as_ref()?.unguarded_reads(may_be_missing);
+        let UnguardedRead { field, guarded } = reads.first()?;
+        Some(format!("where {field} may be missing, write {guarded}"))
+    }
+
+    /// Decides whether to send an Observation. The second value is the error of another expression than `when`, for
+    /// the status.
     #[must_use]
     pub fn choose(
         &self,
@@ -115,14 +141,14 @@ impl Rules {
         if !is_severe_enough && !self.resolves(item) {
             return (Choice::Skip, resolve_error);
         }
-        let when_error = when
-            .and_then(Result::err)
-            .map(|why| failure("when", "which is sent", why));
+        if let Some(Err(why)) = when {
+            return (Choice::WhenFailed(why), resolve_error);
+        }
         let key_error = self
             .own_key(item)
             .err()
             .map(|why| failure("pagerDuty.key", "which has the default key", why));
-        let mut cel_error = when_error.or(resolve_error).or(key_error);
+        let mut cel_error = resolve_error.or(key_error);
         let reason = if item.body.len() > MAX_ITEM_BYTES {
             "it is larger than a gateway takes".to_owned()
         } else if item.hops() >= MAX_HOPS {
@@ -158,19 +184,25 @@ impl Rules {
         result.unwrap_or_else(|| item.is_resolved())
     }
 
-    /// `resolveIf` is written for a sender's alerts, and would leave the incident of a delivery notice open.
+    /// `resolveIf` is written for a sender's alerts, and would leave the incident of a delivery notice open, or
+    /// resolve that of the notice that `when` fails.
     fn resolve_if_for(&self, item: &Item) -> Option<&Program> {
         self.resolve_if
             .as_ref()
-            .filter(|_| !item.is_delivery_notice())
+            .filter(|_| !item.is_delivery_notice() && !item.is_when_failed_notice())
     }
 
     /// Returns the key of an Observation's PagerDuty incident: the result of `pagerDuty.key`, or else a default.
+    /// `prefix` is `None` only in a dry run, which has no cluster.
     #[must_use]
-    pub fn incident_key(&self, item: &Item, cluster: Option<&str>) -> String {
-        let prefix = cluster.map(|name| format!("{name}/")).unwrap_or_default();
-        let key = self.own_key(item).ok().flatten();
-        key.unwrap_or_else(|| prefix + &self.default_key(item))
+    pub fn incident_key(&self, item: &Item, prefix: Option<&KeyPrefix>) -> String {
+        let own = self.own_key(item).ok().flatten();
+        match (own.filter(|_| !item.is_when_failed_notice()), prefix) {
+            (Some(key), Some(prefix)) => prefix.before_own_key(key),
+            (Some(key), None) => key,
+            (None, Some(prefix)) => prefix.before_default_key(&self.default_key(item)),
+            (None, None) => self.default_key(item),
+        }
     }
 
     /// Evaluates `pagerDuty.key`. `None`: there is no such expression, or it gives null, nothing or an empty text.
@@ -203,12 +235,8 @@ impl Rules {
         let can_resolve = self.resolve_if.is_some() || item.spec.ended.is_some();
         let has_type = !can_resolve || !has_name || spec.source == OWN_SOURCE;
         let event_type = has_type.then_some(&spec.event_type);
-        let digest = Sha256::digest(json!([event_type, spec.resource, alert]).to_string());
-        let digest: String = digest
-            .iter()
-            .take(KEY_DIGEST_BYTES)
-            .map(|byte| format!("{byte:02x}"))
-            .collect();
+        let identity = json!([event_type, spec.resource, alert]).to_string();
+        let digest = short_hash(&identity, KEY_DIGEST_BYTES);
         format!("{}/{}/{digest}", item.metadata.namespace, spec.source)
     }
 }
@@ -431,20 +459,68 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_in_an_expression_hides_no_alert() {
-        let webhook = |when: &str| json!({ "webhook": { "url": "https://a.test" }, "when": when });
-        let before_2026 = "event.detectedAt < timestamp('2026-01-01T00:00:00Z')";
-        for (when, expected, is_mistake) in [
-            ("event.eventType == 'x'", Choice::Send, false),
-            (before_2026, Choice::Skip, false),
-            ("event.details.missing == 1", Choice::Send, true),
-            ("'text'", Choice::Send, true),
-        ] {
-            let rules = rules(webhook(when)).unwrap();
-            let (choice, mistake) = rules.choose(&observation("info", "x"), &BTreeMap::new());
-            assert_eq!((choice, mistake.is_some()), (expected, is_mistake));
+    fn only_true_sends_to_any_receiver() {
+        let secret = json!({ "secretRef": { "name": "a" } });
+        for receiver in ["webhook", "slack", "teams", "pagerDuty"] {
+            let with = |when: &str| rules(json!({ receiver: secret, "when": when }));
+            let choose = |when| {
+                let rules = with(when).unwrap();
+                rules.choose(&observation("info", "x"), &BTreeMap::new()).0
+            };
+            assert_eq!(choose("event.eventType == 'x'"), Choice::Send);
+            let before_2026 = "event.detectedAt < timestamp('2026-01-01T00:00:00Z')";
+            assert_eq!(choose(before_2026), Choice::Skip);
+            for when in [
+                "event.details.missing == 1",
+                "namespaceLabels.team == 'shop'",
+                "int(event.eventType) > 1",
+                "lists.range(1000).all(a, lists.range(1000).all(b, true))",
+                "event.?ended",
+                "'true'",
+                "null",
+            ] {
+                assert!(matches!(choose(when), Choice::WhenFailed(_)), "{when}");
+            }
+            assert_eq!(with("event.source = 'a'").unwrap_err().0, "when");
         }
-        assert_eq!(rules(webhook("event.")).unwrap_err().0, "when");
+    }
+
+    #[test]
+    fn a_failing_when_counts_only_what_would_be_sent() {
+        let pager = json!({ "secretRef": { "name": "a" }, "resolveIf": "event.eventType == 'ok'" });
+        let spec = json!({ "pagerDuty": pager, "minSeverity": "high", "when": "event.ended" });
+        let rules = rules(spec).unwrap();
+        let choose = |event_type| rules.choose(&observation("low", event_type), &BTreeMap::new());
+        assert_eq!(choose("down").0, Choice::Skip);
+        assert!(matches!(choose("ok").0, Choice::WhenFailed(_)));
+    }
+
+    #[test]
+    fn advice_names_just_the_fields_that_an_observation_can_lack() {
+        let with = |when: &str| {
+            rules(json!({ "slack": { "secretRef": { "name": "a" } }, "when": when })).unwrap()
+        };
+        let bare = sample_item(json!({ "/spec/resource": null, "/spec/details": {} }));
+        for field in REQUIRED_FIELDS {
+            let rules = with(&format!("event.{field} == event.{field}"));
+            assert_eq!(rules.when_advice(), None);
+            assert_eq!(rules.choose(&bare, &BTreeMap::new()).0, Choice::Send);
+        }
+        for (when, form) in [
+            (
+                "event.details.team == 'a'",
+                "event.?details.?team.orValue('')",
+            ),
+            ("has(event.details.team)", "event.?details.?team.hasValue()"),
+            ("!event.ended", "event.?ended.orValue(false)"),
+            (
+                "namespaceLabels.team == 'a'",
+                "namespaceLabels.?team.orValue('')",
+            ),
+        ] {
+            let advice = with(when).when_advice().unwrap();
+            assert!(advice.ends_with(&format!("write {form}")), "{advice}");
+        }
     }
 
     #[test]
@@ -494,17 +570,29 @@ mod tests {
     }
 
     #[test]
-    fn a_clusters_name_begins_only_the_default_key() {
+    fn a_clusters_name_begins_every_key_and_its_hash_the_default_ones() {
         let item = observation("high", "disk_full");
-        let key = |own: Option<&str>, cluster| {
+        let key = |own: Option<&str>, prefix: Option<&KeyPrefix>| {
             let spec = json!({ "pagerDuty": { "secretRef": { "name": "key" }, "key": own } });
-            rules(spec).unwrap().incident_key(&item, cluster)
+            rules(spec).unwrap().incident_key(&item, prefix)
         };
-        assert_eq!(
-            key(None, Some("staging")),
-            format!("staging/{}", key(None, None))
-        );
-        assert_eq!(key(Some("event.eventType"), Some("staging")), "disk_full");
+        let name = KeyPrefix::Name("Prod_1.eu".to_owned());
+        // The SHA-256 of "abc" begins so. Another hash would orphan all open incidents.
+        let (hash, hashed) = (KeyPrefix::of_uid("abc"), "ba7816bf8f01");
+        let default = key(None, None);
+        for without_result in [None, Some("event.details.missing"), Some("''")] {
+            assert_eq!(
+                key(without_result, Some(&name)),
+                format!("Prod_1.eu/{default}")
+            );
+            assert_eq!(
+                key(without_result, Some(&hash)),
+                format!("{hashed}/{default}")
+            );
+        }
+        let own = Some("event.eventType");
+        assert_eq!(key(own, Some(&name)), "Prod_1.eu/disk_full");
+        assert_eq!(key(own, Some(&hash)), "disk_full");
     }
 
     #[test]

@@ -31,8 +31,7 @@ impl AcceptedCache {
     /// Returns whether the receiver has accepted this Observation, or a newer one of the same PagerDuty `incident`.
     pub(super) fn contains(&self, item: &Item, incident: Option<&str>) -> bool {
         let created_at = |key: Uuid| self.recent.get(&key).or_else(|| self.older.get(&key));
-        let uid: Option<Uuid> = item.metadata.uid.parse().ok();
-        let is_accepted = uid.and_then(created_at).is_some();
+        let is_accepted = created_at(id_of(item)).is_some();
         let newest_of_incident = incident.map(hash_to_uuid).and_then(created_at);
         is_accepted || newest_of_incident.is_some_and(|at| *at > item.created_millis())
     }
@@ -46,9 +45,15 @@ impl AcceptedCache {
             self.older = mem::take(&mut self.recent);
             self.rotated_at = Some(now);
         }
-        let keys = [item.metadata.uid.parse().ok(), incident.map(hash_to_uuid)];
+        let keys = [Some(id_of(item)), incident.map(hash_to_uuid)];
         let keys = keys.into_iter().flatten();
         self.recent
             .extend(keys.map(|key| (key, item.created_millis())));
     }
+}
+
+/// The UID of a notice is no UUID.
+fn id_of(item: &Item) -> Uuid {
+    let uid = &item.metadata.uid;
+    uid.parse().unwrap_or_else(|_| hash_to_uuid(uid))
 }

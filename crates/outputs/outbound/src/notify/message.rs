@@ -28,9 +28,9 @@ impl Target {
     }
 
     /// Returns the key of an Observation's incident, if the receiver is PagerDuty.
-    pub(super) fn incident_key(&self, item: &Item, cluster: Option<&str>) -> Option<String> {
-        self.spec.pager_duty.as_ref()?;
-        let key = self.rules.incident_key(item, cluster);
+    pub(super) fn incident_key(&self, item: &Item) -> Option<String> {
+        let prefix = self.key_prefix.as_ref()?;
+        let key = self.rules.incident_key(item, Some(prefix));
         // A key within PagerDuty's limit must stay unchanged, since an incident may be open under it.
         let is_long = key.chars().nth(MAX_INCIDENT_KEY).is_some();
         Some(if is_long {
@@ -81,8 +81,9 @@ impl Target {
                 let events = formats::cloud_events(items, is_list);
                 return Ok((content_type, events.map_err(cannot_build)?));
             }
-            (Some(ReceiverSpec::PagerDuty(_)), [item]) => {
-                let key = self.incident_key(item, style.cluster).unwrap_or_default();
+            (Some(ReceiverSpec::PagerDuty(_)), [item])
+                if let Some(key) = self.incident_key(item) =>
+            {
                 let incident = (&*key, self.rules.resolves(item));
                 formats::pager_duty(item, self.secret.expose_secret(), incident, style.cluster)
             }
@@ -126,18 +127,19 @@ mod tests {
     fn long_keys_of_incidents_stay_different() {
         let pager =
             json!({ "secretRef": { "name": "pager" }, "key": "event.source + event.eventType" });
-        let target = target(json!({ "pagerDuty": pager }), &[("key", "R0")]).unwrap();
+        let mut target = target(json!({ "pagerDuty": pager }), &[("key", "R0")]).unwrap();
+        target.key_prefix = Some(delivery::KeyPrefix::Name("eu".to_owned()));
         let incident = |source: &str, event_type: &str| {
             let object = json!({ "metadata": {}, "spec": {
                 "source": source, "eventType": event_type, "severity": "info",
                 "category": "operations", "detectedAt": "2026-01-01T00:00:00Z",
             } });
             let item = Item::parse(object.to_string().into()).unwrap();
-            target.incident_key(&item, None).unwrap()
+            target.incident_key(&item).unwrap()
         };
-        let long = "x".repeat(254);
-        assert_eq!(incident(&long, "1"), format!("{long}1"));
+        let long = "x".repeat(251);
+        assert_eq!(incident(&long, "1"), format!("eu/{long}1"));
         let [one, other] = ["10", "11"].map(|end| incident(&long, end));
-        assert!(one != other && one.chars().count() == 255);
+        assert!(one != other && one.chars().count() == 255 && one.starts_with("eu/"));
     }
 }

@@ -8,7 +8,7 @@ use prometheus::{IntCounter, IntGaugeVec, Opts, Registry};
 use base::Millis;
 use ops::metrics::Registrar;
 
-/// Maximum number of Destinations that the metric names, so that users can't create any number of time series.
+/// Maximum number of Destinations that a metric names, so that users can't create any number of time series.
 const MAX_LABELLED: usize = 100;
 
 /// Namespace and name of a Destination.
@@ -18,7 +18,15 @@ pub(crate) type Name = [String; 2];
 pub struct Metrics {
     pub(crate) sent: IntCounter,
     pub(crate) refused: IntCounter,
-    behind: IntGaugeVec,
+    pub(crate) when_failed: IntCounter,
+    behind: DestinationGauge,
+    unsent: DestinationGauge,
+}
+
+/// A gauge with a series for each of at most `MAX_LABELLED` Destinations.
+#[derive(Clone, Debug)]
+struct DestinationGauge {
+    series: IntGaugeVec,
     labelled: Arc<Mutex<HashSet<Name>>>,
 }
 
@@ -29,8 +37,13 @@ impl Metrics {
     /// A metric with one of these names is registered already.
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let add = Registrar(registry);
-        let help = "Since when a Destination's receiver has taken nothing, in Unix seconds; absent: it is up to date.";
-        let behind = Opts::new("destination_behind_since_timestamp_seconds", help);
+        let gauge = |name: &str, help: &str| {
+            let series = IntGaugeVec::new(Opts::new(name, help), &["namespace", "destination"])?;
+            add.put(series).map(|series| DestinationGauge {
+                series,
+                labelled: Arc::default(),
+            })
+        };
         Ok(Self {
             sent: add.counter(
                 "destination_sent_total",
@@ -40,25 +53,47 @@ impl Metrics {
                 "destination_refused_total",
                 "Observations that Destinations have skipped: the receiver refused them, or they can't be sent.",
             )?,
-            behind: add.put(IntGaugeVec::new(behind, &["namespace", "destination"])?)?,
-            labelled: Arc::default(),
+            when_failed: add.counter(
+                "destination_when_failed_total",
+                "Observations that Destinations have skipped because their `when` failed.",
+            )?,
+            behind: gauge(
+                "destination_behind_since_timestamp_seconds",
+                "Since when a Destination's receiver has taken nothing, in Unix seconds; absent: it is up to date.",
+            )?,
+            unsent: gauge(
+                "destination_when_failed_observations",
+                "Observations that a Destination has skipped because its `when` failed, since its last resendSince.",
+            )?,
         })
     }
 
     /// Sets since when a Destination is behind; `None`: it isn't any more.
     pub(crate) fn set_behind(&self, name: &Name, since: Option<Millis>) {
+        self.behind
+            .set(name, since.map(|it| it.0.div_euclid(1_000)));
+    }
+
+    /// Sets the count in a Destination's `status.whenFailed`.
+    pub(crate) fn set_unsent(&self, name: &Name, count: Option<i64>) {
+        self.unsent.set(name, count);
+    }
+}
+
+impl DestinationGauge {
+    /// Sets a Destination's value. `None` removes its series.
+    fn set(&self, name: &Name, value: Option<i64>) {
         let mut labelled = self.labelled.lock();
         let [namespace, destination] = name;
         let labels = [namespace.as_str(), destination];
-        if let Some(since) = since {
+        if let Some(value) = value {
             if labelled.len() < MAX_LABELLED || labelled.contains(name) {
                 labelled.insert(name.clone());
-                let gauge = self.behind.with_label_values(&labels);
-                gauge.set(since.0.div_euclid(1_000));
+                self.series.with_label_values(&labels).set(value);
             }
         } else if labelled.remove(name) {
             // The only error is that the series doesn't exist.
-            self.behind.remove_label_values(&labels).ok();
+            self.series.remove_label_values(&labels).ok();
         }
     }
 }

@@ -57,6 +57,8 @@ impl DestinationLoop {
         }
         let metrics = &self.shared.metrics;
         metrics.set_behind(&self.name, state.behind_since);
+        let failed = state.when_failures.failed.as_ref();
+        metrics.set_unsent(&self.name, failed.map(|it| it.count));
         let status = state.status(&self.destination, now.wall);
         let is_chat = matches!(
             Batching::for_spec(&self.destination.spec),
@@ -100,6 +102,7 @@ impl DestinationLoop {
         // Nothing polls this write any more, and it would keep its place in the line.
         self.pending_write = None;
         self.shared.metrics.set_behind(&self.name, None);
+        self.shared.metrics.set_unsent(&self.name, None);
         let status = self
             .state
             .status(&self.destination, self.context.now().wall);

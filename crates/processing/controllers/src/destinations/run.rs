@@ -1,23 +1,23 @@
 //! Runs the loop of one Destination: it follows Observations, has a gateway send them, and remembers how far it is.
 
+mod reading;
+
 use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
 
 use ::delivery::{
-    Choice, Item, Outbox, Rejection, Rules,
+    Item, Outbox, Rules,
     answer::{Reply, Verdict, requested_delay, retry_delay, verdict},
 };
-use ::feed::{SourceError, WatchPosition};
-use bytes::Bytes;
+use ::feed::SourceError;
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::ResourceExt as _;
 use tokio_util::sync::CancellationToken;
-use tracing::warn;
 
 use super::{
-    SharedState, feedback,
+    SharedState,
     labels::NamespaceLabels,
     memory::QueueShare,
     metrics::Name,
@@ -31,7 +31,7 @@ use crate::{
     Context,
     conditions::ConditionState,
     gateway_choice::{GatewaySelector, Purpose},
-    observations::{self, MAX_VISIBILITY_DELAY_MS, WatchClock},
+    observations::WatchClock,
 };
 use api::Destination;
 use api::destination::DestinationReason;
@@ -39,13 +39,12 @@ use base::{
     Bucket, DestinationUid, LogId, Millis,
     wait::{await_and_clear, sleep_until},
 };
-use informer::{Informer, InformerEvent};
+use informer::Informer;
 use journal::{
     batch::BatchError,
     outgoing::{Answer, NotSent, SendRequest},
 };
 use ops::kube::call;
-use resources::objects;
 
 /// How often to look for a gateway that can send, and to check whether the Destination's status must be written.
 pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);
@@ -60,6 +59,8 @@ const REPORT_AFTER_FAILURES: u32 = 3;
 struct SendResult {
     journal_id: LogId,
     observation_count: u64,
+    /// Whether the message has the notice that `when` fails, which `observation_count` leaves out.
+    has_notice: bool,
     /// `namespace/name` of the message's Observation, if it has exactly one.
     only_observation: Option<String>,
     answer: Result<Answer, NotSent>,
@@ -132,20 +133,27 @@ impl DestinationLoop {
     ) -> Self {
         let mut state = SendingState::from_status(&destination);
         let rules = match Rules::new(&destination.spec) {
-            Ok(rules) if destination.spec.enabled => Some(rules),
+            Ok(rules) if destination.spec.enabled => {
+                state.when_advice = rules.when_advice();
+                Some(rules)
+            }
             Ok(_) => {
                 state.ready = super::status::suspended_condition(&destination);
                 None
             }
             Err((field, error)) => {
-                let why = format!("spec.{field}: {error}");
-                state.accepted = ConditionState::not_ok(DestinationReason::InvalidExpression, why);
+                state.spec_error = Some(format!("spec.{field}: {error}"));
                 let why = "nothing is sent until the spec is valid";
                 state.ready = ConditionState::not_ok(DestinationReason::InvalidExpression, why);
                 None
             }
         };
         let now = context.clock.instant();
+        let mut outbox = Outbox::new(&destination.spec);
+        if state.sent > 0 || state.when_failures.last_notice.is_some() {
+            // The loop before this one may have sent a moment ago.
+            outbox.keep_gap_after(now);
+        }
         let informer = new_informer(&context, &destination, state.sent_up_to.progress.clone());
         Self {
             labels: rules
@@ -154,7 +162,7 @@ impl DestinationLoop {
                 .map(|_| NamespaceLabels::new(now)),
             outages: OutageReporter::new(&destination),
             informer: informer.sharing(shared.watches.clone()),
-            outbox: Outbox::new(&destination.spec),
+            outbox,
             event_quota: EventQuota::new(now),
             memory_share: QueueShare::new(Arc::clone(&shared.queued_bytes)),
             gateways: GatewaySelector::new(uid.clone(), Purpose::Send, state.journal_id),
@@ -189,6 +197,7 @@ impl DestinationLoop {
             let may_read = self.labels.as_ref().is_none_or(|it| it.obstacle.is_none());
             let now = self.context.now();
             let is_enabled = self.rules.is_some();
+            let notice_at = self.queue_notice_if_due(now);
             let free_bytes = self.memory_share.update(self.outbox.bytes());
             let has_room = is_enabled && may_read && self.outbox.has_room(free_bytes);
             let send_at = is_enabled.then(|| self.send_if_due(now.instant)).flatten();
@@ -197,6 +206,7 @@ impl DestinationLoop {
             }
             let wakeups = [
                 send_at,
+                notice_at,
                 self.write_status_if_due(now),
                 self.informer.feed.next_wakeup().filter(|_| has_room),
                 // Polls while there is no room: other Destinations may free some of the shared memory budget.
@@ -211,93 +221,6 @@ impl DestinationLoop {
                 written = await_and_clear(&mut self.pending_write) => self.on_status_written(written),
                 () = sleep_until(&*clock, wakeups) => {}
             }
-        }
-    }
-
-    /// Passes a watch event or list page to the informer, queues the new Observations, and then queues a checkpoint
-    /// with the position (`place`) after them. The position is `Within` a list, or `After` a watched version.
-    async fn on_informer_event(&mut self, mut event: InformerEvent) {
-        if let Some(labels) = &mut self.labels {
-            event = labels.read_for(&self.context, event).await;
-        }
-        let now = self.context.now();
-        let is_from_list = matches!(event, InformerEvent::Answer(objects::Answer::Listed(..)));
-        if is_from_list {
-            self.watermark_before_list
-                .get_or_insert(self.created_watermark);
-        }
-        let event = observations::ignore_updates(event);
-        let is_bookmark = observations::is_bookmark(&event);
-        self.informer.take(event, now, rand::random());
-        let first_page_version = match &self.informer.feed.progress().place {
-            Some(WatchPosition::Within(list)) => list.first,
-            Some(WatchPosition::After(_)) | None => None,
-        };
-        if let Some(objects) = self.informer.feed.take_batch() {
-            for object in objects {
-                // A later page may have objects newer than the first page. Others of that age come only with the watch.
-                let is_ahead_of_list =
-                    first_page_version.is_some_and(|version| object.version > version);
-                self.enqueue(object.body, is_from_list, is_ahead_of_list);
-            }
-            let oversized_count = 0;
-            self.informer.feed.acknowledge_batch(now, oversized_count);
-        }
-        let progress = self.informer.feed.progress().clone();
-        if !matches!(progress.place, Some(WatchPosition::Within(_))) {
-            self.watermark_before_list = None;
-        }
-        let (meta, position) = (&self.destination.metadata, progress.place.as_ref());
-        if is_bookmark && let Some(time) = self.watch_clock.passed_time(meta, position) {
-            self.created_watermark = self.created_watermark.max(time);
-        }
-        self.outbox.push_checkpoint(SentUpTo {
-            progress,
-            newest_created_at: self.watermark_before_list.unwrap_or(self.created_watermark),
-        });
-        self.update_progress();
-    }
-
-    /// Queues an Observation that the Destination's rules select, or counts it as refused if it can't be sent. Advances
-    /// `created_watermark`, the creation time up to which all Observations were read, unless this one
-    /// `is_ahead_of_list`: it is newer than the list's first page, so that older ones may still come with the watch.
-    fn enqueue(&mut self, body: Bytes, is_from_list: bool, is_ahead_of_list: bool) {
-        let item = match Item::parse(body) {
-            Ok(item) => item,
-            Err(error) => {
-                warn!(destination = %self.name.join("/"), %error, "an Observation can't be read, and isn't sent");
-                return;
-            }
-        };
-        let created_at = Millis(item.created_millis());
-        // Unlike the watch, a list also has old Observations that were only updated. They were handled before.
-        let cutoff = self.watermark_before_list.map_or(0, |newest| newest.0);
-        let cutoff = cutoff - MAX_VISIBILITY_DELAY_MS;
-        if is_from_list && created_at.0 <= cutoff {
-            return;
-        }
-        if !is_ahead_of_list {
-            self.created_watermark = self.created_watermark.max(created_at);
-        }
-        let Some(rules) = &self.rules else { return };
-        let labels = self
-            .labels
-            .as_ref()
-            .and_then(|it| it.of_observation(&item.body));
-        let (choice, cel_error) = rules.choose(&item, &labels.unwrap_or_default());
-        if let Some(cel_error) = cel_error {
-            let why = format!("the spec is applied, but {cel_error}");
-            self.state.accepted = ConditionState::ok(DestinationReason::ExpressionErrors, why);
-        }
-        let refusal = feedback::refusal(&item, &self.destination, &self.context.ingestors);
-        let refusal = refusal.filter(|_| choice == Choice::Send);
-        match refusal.unwrap_or(choice) {
-            Choice::Send => self.outbox.push_at(item, self.context.clock.instant()),
-            Choice::Skip => {}
-            Choice::Refuse(answer) => self.record_skipped(Rejection {
-                observation: item.namespaced_name(),
-                answer,
-            }),
         }
     }
 
@@ -344,10 +267,15 @@ impl DestinationLoop {
         };
         self.state.journal_id = Some(gateway.log());
         let sending = async move {
-            let only_item = content.items.first().filter(|_| content.len() == 1);
+            let has_notice = content.items.iter().any(Item::is_when_failed_notice);
+            let only_item = content
+                .items
+                .first()
+                .filter(|_| content.len() == 1 && !has_notice);
             SendResult {
                 journal_id: gateway.log(),
-                observation_count: content.len(),
+                observation_count: content.len() - u64::from(has_notice),
+                has_notice,
                 only_observation: only_item.map(Item::namespaced_name),
                 answer: gateway.send(request).await,
             }
@@ -388,7 +316,7 @@ impl DestinationLoop {
     fn on_send_result(&mut self, result: SendResult) {
         let now = self.context.now().instant;
         let (journal_id, observation_count) = (result.journal_id, result.observation_count);
-        let is_probe = observation_count == 0;
+        let is_probe = observation_count == 0 && !result.has_notice;
         let status = result.answer.as_ref().ok().map(|answer| answer.status);
         let (verdict, retry_after, mut condition) = match result.answer {
             Ok(answer) => {
@@ -431,6 +359,9 @@ impl DestinationLoop {
             };
             let skipped = self.outbox.on_answer(now, &reply);
             self.update_progress();
+            if result.has_notice && (verdict == Verdict::Accepted || skipped.is_some()) {
+                self.state.when_failures.end_notice(self.context.now().wall);
+            }
             // The receiver has just accepted another Observation, so the Destination stays ready.
             if let Some(skipped) = skipped {
                 return self.record_skipped(skipped);

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
-use ::delivery::answer::Verdict;
+use ::delivery::{answer::Verdict, slower_pace};
 use ::feed::{ListPosition, Progress, WatchPosition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
+use super::when_failed::WhenFailures;
 use crate::{
     conditions::{ConditionState, created_at, parse_time, standard_conditions, to_timestamp},
     kstatus::Rollout,
@@ -12,8 +14,10 @@ use crate::{
     sources::cursor,
 };
 use api::{
-    Destination, DestinationStatus, destination::DestinationReason, destination::Refusals,
+    Destination, DestinationSpec, DestinationStatus,
+    destination::{DestinationReason, Refusals},
     ingestor::Followed,
+    receiver::ReceiverSpec,
 };
 use base::{LogId, Millis};
 use journal::outgoing::Answer;
@@ -64,13 +68,19 @@ pub(super) struct SendingState {
     pub(super) host: Option<String>,
     pub(super) sent: i64,
     pub(super) refused: Option<Refusals>,
+    pub(super) when_failures: WhenFailures,
+    /// How to mend a read in `when` that may fail.
+    pub(super) when_advice: Option<String>,
     pub(super) sent_up_to: SentUpTo,
-    /// Value of `webhook.resendSince` that `sent_up_to` has obeyed. The status gets both in one write.
+    /// Value of `resendSince` that `sent_up_to` has obeyed. The status gets both in one write.
     resent_since: Option<String>,
     /// Journal of the gateway that sends to the Destination. The bucket's next owner continues with that gateway.
     pub(super) journal_id: Option<LogId>,
     pub(super) behind_since: Option<Millis>,
-    pub(super) accepted: ConditionState,
+    /// Why an expression doesn't compile.
+    pub(super) spec_error: Option<String>,
+    /// The last failure of another expression than `when`.
+    pub(super) expression_error: Option<String>,
     pub(super) ready: ConditionState,
     /// True if the last request to the receiver failed. `Ready` may hide that while no gateway is able to send.
     pub(super) receiver_fails: bool,
@@ -111,11 +121,14 @@ impl SendingState {
             progress,
             newest_created_at: newest.unwrap_or(created),
         };
+        let mut when_failures = WhenFailures::from_status(&status);
         let resend_since = destination.spec.resend_since();
         if resend_since != status.resent_since.as_deref()
             && let Some(since) = resend_since.and_then(parse_time)
         {
             sent_up_to.rewind(since, behind_since.is_some());
+            // They are either chosen anew, or given up.
+            when_failures.failed = None;
         }
         Self {
             receiver_fails: RECEIVER_FAILURES.contains(&&*ready.reason),
@@ -125,10 +138,35 @@ impl SendingState {
             host: status.to,
             sent: status.sent,
             refused: status.refused,
+            when_failures,
+            when_advice: None,
             journal_id: cursor::stored_journal_id(source),
-            accepted: ConditionState::ok(DestinationReason::AsExpected, "the spec is applied"),
+            spec_error: None,
+            expression_error: None,
             ready,
         }
+    }
+
+    /// Returns the condition `Accepted`.
+    fn accepted(&self, spec: &DestinationSpec) -> ConditionState {
+        if let Some(error) = &self.spec_error {
+            return ConditionState::not_ok(DestinationReason::InvalidExpression, error);
+        }
+        let resend_field = spec.receiver().and_then(ReceiverSpec::resend_field);
+        let when_error = resend_field.and_then(|field| {
+            let advice = self.when_advice.as_deref();
+            self.when_failures
+                .message(advice, field, spec.resend_since())
+        });
+        let errors = when_error.into_iter().chain(self.expression_error.clone());
+        let errors: Vec<_> = errors.collect();
+        if !errors.is_empty() {
+            let message = format!("the spec is applied, but {}", errors.join(". Also, "));
+            return ConditionState::ok(DestinationReason::ExpressionErrors, message);
+        }
+        let pace = slower_pace(spec).map(|it| format!("; {it}"));
+        let message = format!("the spec is applied{}", pace.unwrap_or_default());
+        ConditionState::ok(DestinationReason::AsExpected, message)
     }
 
     /// Records whether the Destination's receiver failed, by the outcome of a request that sent Observations to it.
@@ -146,6 +184,7 @@ impl SendingState {
         let stored = destination.status.as_ref();
         let old = stored.map_or(&[][..], |status| &status.conditions);
         let generation = destination.metadata.generation;
+        let last_notice = self.when_failures.last_notice;
         DestinationStatus {
             subscribers: Vec::new(),
             away_subscribers: Vec::new(),
@@ -155,6 +194,8 @@ impl SendingState {
             to: self.host.clone(),
             sent: self.sent,
             refused: self.refused.clone(),
+            when_failed: self.when_failures.failed.clone(),
+            last_notice_time: last_notice.map(|at| to_timestamp(at).to_string()),
             source: Some(Followed {
                 log: self.journal_id.map(|log| log.to_string()),
                 behind_since: self.behind_since.map(|at| to_timestamp(at).to_string()),
@@ -170,7 +211,7 @@ impl SendingState {
             resent_since: self.resent_since.clone(),
             owner: stored.and_then(|status| status.owner.clone()),
             conditions: standard_conditions(
-                &self.accepted,
+                &self.accepted(&destination.spec),
                 &self.ready,
                 Rollout::Complete,
                 old,
@@ -210,7 +251,7 @@ pub(super) fn write_delay(
     let behind = |status: &DestinationStatus| status.source.as_ref()?.behind_since.clone();
     // An older CRD drops `refused.lastTime`, which must not cause one write after the other.
     let refused_count = |status: &DestinationStatus| status.refused.as_ref().map(|it| it.count);
-    let is_urgent = before.conditions != after.conditions
+    let is_urgent = without_error_texts(before) != without_error_texts(after)
         || before.to != after.to
         || refused_count(before) != refused_count(after)
         || behind(before) != behind(after);
@@ -218,11 +259,25 @@ pub(super) fn write_delay(
     // A chat doesn't deduplicate messages, so each one is recorded at once, lest the next owner repeat it.
     Some(if is_urgent || (has_sent && is_chat) {
         Duration::ZERO
-    } else if has_sent {
+    } else if has_sent
+        || before.when_failed != after.when_failed
+        || before.conditions != after.conditions
+    {
         BUSY_STATUS_INTERVAL
     } else {
         IDLE_STATUS_INTERVAL
     })
+}
+
+/// Returns the conditions without the messages of failed expressions, which may change with each Observation.
+fn without_error_texts(status: &DestinationStatus) -> Vec<Condition> {
+    let mut conditions = status.conditions.clone();
+    for condition in &mut conditions {
+        if condition.reason == DestinationReason::ExpressionErrors {
+            condition.message.clear();
+        }
+    }
+    conditions
 }
 
 /// Returns the condition `Ready` for a receiver's answer, or for a probe, which sends no Observation.
@@ -278,6 +333,22 @@ mod tests {
             destination.status.get_or_insert_default().source = Some(source);
             let reached = SendingState::from_status(&destination).sent_up_to;
             assert_eq!(reached.progress.place, Some(WatchPosition::After(7)));
+        }
+    }
+
+    #[test]
+    fn only_the_first_failure_of_when_is_written_at_once() {
+        let mut destination = destination();
+        let mut state = SendingState::from_status(&destination);
+        destination.status = Some(state.status(&destination, Millis(0)));
+        let body = json!({ "metadata": {}, "spec": { "severity": "high", "eventType": "x" } });
+        let item = ::delivery::Item::parse(body.to_string().into()).unwrap();
+        for expected in [Duration::ZERO, BUSY_STATUS_INTERVAL] {
+            state.when_failures.count(&item, None, "why", Millis(0));
+            let status = state.status(&destination, Millis(0));
+            let delay = write_delay(destination.status.as_ref(), &status, false);
+            assert_eq!(delay, Some(expected));
+            destination.status = Some(status);
         }
     }
 

@@ -139,6 +139,10 @@ impl Match {
 fn try_destination(rules: &Rules, is_pager: bool, item: &Item) -> Option<Match> {
     let error = match rules.choose(item, &BTreeMap::new()) {
         (Choice::Skip, error) => return error.map(Match::failure),
+        (Choice::WhenFailed(why), _) => {
+            let why = format!("it is skipped, since `when` fails: {why}");
+            return Some(Match::failure(why));
+        }
         (Choice::Refuse(why), _) => {
             return Some(Match::failure(format!("it can't be sent: {why}")));
         }

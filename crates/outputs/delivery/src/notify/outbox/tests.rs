@@ -308,3 +308,25 @@ fn long_digest_shows_ends_last() {
     assert_eq!(digest.omitted_counts, [0, 1, 0, 0, 1]);
     assert_eq!(names(Some(digest))[..2], ["again", "0"]);
 }
+
+#[test]
+fn teams_gets_one_request_in_15_seconds_whatever_every_says_and_whatever_it_answers() {
+    for (chat, every, status, gap) in [
+        ("teams", "1s", Some(202), 15),
+        ("teams", "10s", Some(202), 15),
+        ("teams", "10s", Some(500), 15),
+        ("teams", "10s", None, 15),
+        ("teams", "1m", Some(202), 60),
+        ("slack", "2s", Some(200), 2),
+    ] {
+        let spec = json!({ chat: { "secretRef": { "name": "url" } }, "every": every });
+        let mut outbox = Outbox::<u32>::new(&serde_json::from_value(spec).unwrap());
+        let start = any_instant();
+        outbox.push(item("first", "info"));
+        assert!(outbox.next(start).is_some());
+        outbox.on_answer(start, &reply(status));
+        outbox.push(item("second", "info"));
+        let due_at = (0..).find(|it| outbox.is_due(start + Duration::from_secs(*it)));
+        assert_eq!(due_at, Some(gap), "{chat} {every} {status:?}");
+    }
+}
