@@ -104,7 +104,10 @@ impl JournalRoutes {
             clock: Arc::clone(&ingress.clock),
             gateway_name: self.journal.name.clone(),
             store,
-            dead_letter_ttl: config.journal.letter_age,
+            dead_letter_ttl: config
+                .journal
+                .letter_age
+                .unwrap_or(std::time::Duration::MAX),
             started_at: ingress.clock.now(),
             state: page::ServerState::default(),
         });

@@ -4,6 +4,7 @@ mod backlog;
 mod catalogue;
 mod confirmed;
 mod credentials;
+mod dead_letters;
 mod drill_sink;
 mod dropping;
 mod erasure;
@@ -23,6 +24,7 @@ mod shaped;
 mod shared;
 mod traced;
 mod visibility;
+mod withheld;
 
 use std::{
     collections::BTreeSet,
@@ -234,19 +236,16 @@ impl Shop {
         matches: impl Fn(&ForwardStatus) -> bool,
     ) -> ForwardStatus {
         let find = |status: IngestorStatus| {
-            status
-                .destinations
-                .into_iter()
-                .find(|it| it.name == name && matches(it))
+            let mut entries = status.destinations.into_iter();
+            let entry = entries.find(|it| it.name == name && matches(it))?;
+            Some((entry, status.evicted_dead_letters.is_some()))
         };
-        let entry = self
+        let (entry, has_lost_letters) = self
             .until_status(&format!("another status of {name}"), find)
             .await;
-        assert_eq!(
-            entry.queued,
-            entry.sent + entry.dead_lettered + entry.damaged + entry.dropped + entry.backlog,
-            "{entry:?}"
-        );
+        let sum = entry.sent + entry.dead_lettered + entry.damaged + entry.dropped + entry.backlog;
+        // A deleted dead letter counts twice.
+        assert!(entry.queued == sum || has_lost_letters, "{entry:?}");
         entry
     }
 
@@ -407,11 +406,9 @@ async fn when_chooses_for_each_destination_and_observations_go_on() {
         shop.post("", &[], body).await;
     }
     all.until_it_has(3).await;
-    let arrived = paid.until_it_has(2).await;
-    assert_eq!(
-        paid.bodies(),
-        BTreeSet::from([bodies[1].into(), bodies[2].into()])
-    );
+    let arrived = paid.until_it_has(1).await;
+    shop.until_dead_letter("WhenFailed").await;
+    assert_eq!(paid.bodies(), BTreeSet::from([bodies[1].into()]));
     assert!(
         arrived
             .iter()
@@ -420,7 +417,7 @@ async fn when_chooses_for_each_destination_and_observations_go_on() {
     let message = shop.until_condition("Degraded=True ExpressionErrors").await;
     assert_contains(
         &message,
-        "`when` of the Destination paid failed, so the event was forwarded",
+        "`when` of the Destination paid failed, so it doesn't get the event",
     );
     let observations = shop.api::<zen_fabric::api::Observation>().await;
     eventually("all are Observations", async || {

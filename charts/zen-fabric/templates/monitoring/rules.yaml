@@ -438,10 +438,10 @@ spec:
           for: 1m
           labels: { severity: critical, {{ $about }} }
           annotations:
-            summary: "{{`Waiting events fill {{ humanizePercentage $value }} of the share of Ingestor {{ $labels.exported_namespace }}/{{ $labels.ingestor }}; when it is full, senders get 429.`}}"
+            summary: "{{`Waiting events and dead letters fill {{ humanizePercentage $value }} of the share of Ingestor {{ $labels.exported_namespace }}/{{ $labels.ingestor }}; when it is full, senders get 429.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricsharefilling
         - alert: ZenFabricDestinationDeadLetters
-          # It lasts until all are retried, cancelled or discarded. For expired events and those of deleted Ingestors, it
+          # It lasts until all are retried, cancelled or discarded. For expired events and those of deleted namespaces, it
           # ends after an hour. A new series can begin above 0, which is no increase.
           expr: |-
             sum by (exported_namespace, destination) (
@@ -472,7 +472,7 @@ spec:
             )
           labels: { severity: warning, {{ $about }} }
           annotations:
-            summary: "{{`The Destination {{ $labels.exported_namespace }}/{{ $labels.destination }} doesn't keep up, and loses its oldest events.`}}"
+            summary: "{{`The Destination {{ $labels.exported_namespace }}/{{ $labels.destination }} loses its oldest waiting events or dead letters.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriceventsdropped
         - alert: ZenFabricDeadLettersEvicted
           # Over an hour, so that a restart of the gateway doesn't end the alert.
@@ -482,7 +482,7 @@ spec:
             ) < 3600
           labels: { severity: warning, {{ $about }} }
           annotations:
-            summary: "{{`Dead letters of Ingestor {{ $labels.exported_namespace }}/{{ $labels.ingestor }} were deleted for lack of room, and nobody had replayed them.`}}"
+            summary: "{{`Dead letters of Ingestor {{ $labels.exported_namespace }}/{{ $labels.ingestor }} were deleted for lack of room or for their age, and nobody had handled them.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdeadlettersevicted
         - alert: ZenFabricIdsForgotten
           expr: sum by (pod) (increase(zen_fabric_journal_keys_evicted{ {{- $here -}} }[1h])) > 0

@@ -11,11 +11,11 @@ mod lost_nodes;
 pub(crate) mod metrics;
 mod objects;
 mod observation_limit;
+mod orphaned_letters;
 mod processes;
 mod regions;
 mod release;
 mod repeats;
-mod replaced_namespaces;
 mod store;
 mod team;
 mod team_gateways;
@@ -26,7 +26,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, ResourceExt as _, api::ListParams};
 use serde::Serialize;
 
-use self::{regions::OtherRegions, replaced_namespaces::ReplacedNamespaces};
+use self::{orphaned_letters::OrphanedLetters, regions::OtherRegions};
 use super::{
     abandon,
     fleet::{Fleet, FleetClient},
@@ -229,25 +229,25 @@ async fn run_checks(
     }
     findings.extend(check_namespace_annotations(client).await);
     findings.extend(observation_limit::check(&fleet_client).await);
-    let mut replaced = ReplacedNamespaces::default();
+    let mut orphans = OrphanedLetters::default();
     let mut regions = OtherRegions::default();
     let of_processes = processes::check(
         args,
         environment,
         &fleet_client,
-        &mut replaced,
+        &mut orphans,
         &mut regions,
         streams,
     );
     findings.extend(of_processes.await?);
-    let (of_replaced, mut notes) = replaced.judge(only_fleet);
+    let (of_orphans, mut notes) = orphans.judge(only_fleet);
     let (mut of_regions, drained) = regions.judge();
     notes.extend(drained);
     // The first region must be installed, and the last one that is left upgraded, while the others are away.
     if only_fleet {
         notes.extend(take_failures(&mut of_regions));
     }
-    findings.extend(of_replaced.into_iter().chain(of_regions));
+    findings.extend(of_orphans.into_iter().chain(of_regions));
     for note in notes {
         writeln!(streams.err, "note: {note}")?;
     }

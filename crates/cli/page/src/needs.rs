@@ -1,7 +1,5 @@
 //! Selects the problems that need a person, the most urgent first, for the top of the page. Does no I/O.
 
-use std::time::Duration;
-
 use base::Millis;
 use jiff::{Timestamp, tz::TimeZone};
 use journal::{Tally, facts::RefusedRequests};
@@ -67,11 +65,10 @@ pub fn headline_and_problems(
     endpoints: &[IngestorHealth],
     objects: Option<&HealthReport>,
     now: Millis,
-    dead_letter_ttl: Duration,
 ) -> (String, Vec<Problem>) {
     let candidates = endpoints.iter().flat_map(|endpoint| {
         let refusals = refusals_problem(endpoint, now);
-        let dead_letters = dead_letters_problem(endpoint, dead_letter_ttl);
+        let dead_letters = dead_letters_problem(endpoint);
         [refusals, dead_letters, backlog_problem(endpoint, now)]
     });
     let mut problems: Vec<Problem> = candidates.flatten().collect();
@@ -175,19 +172,17 @@ fn refusals_problem(endpoint: &IngestorHealth, now: Millis) -> Option<Problem> {
     })
 }
 
-/// Returns a problem if the endpoint has dead letters. Its label is the day on which the oldest is deleted.
-fn dead_letters_problem(endpoint: &IngestorHealth, dead_letter_ttl: Duration) -> Option<Problem> {
+/// Returns a problem if the endpoint has dead letters. Its label is the day on which the oldest has failed.
+fn dead_letters_problem(endpoint: &IngestorHealth) -> Option<Problem> {
     let (failed_at, message) = endpoint.oldest_dead_letter.as_ref()?;
-    let ttl_millis = i64::try_from(dead_letter_ttl.as_millis()).unwrap_or(i64::MAX);
-    let expires_at = Millis(failed_at.0.saturating_add(ttl_millis));
     let events = pluralize(endpoint.dead_letter_count, "event");
     Some(Problem {
         urgency: Urgency::Date,
-        label: format!("By {}", format_utc(expires_at, "%-d %B")),
+        label: format!("Since {}", format_utc(*failed_at, "%-d %B")),
         kind: "Ingestor".to_owned(),
         name: endpoint.name.clone(),
         title: format!("couldn't process {events}"),
-        detail: format!("{message}. You can replay them until then."),
+        detail: format!("{message}. You can replay them."),
     })
 }
 

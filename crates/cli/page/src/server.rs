@@ -302,8 +302,7 @@ impl PageServer {
             (is_wanted(&name) && !is_listed).then(|| dead_letter_row(name, letter))
         });
         rows.extend(letter_rows.take(MAX_ROWS));
-        let (now, ttl) = (self.clock.now(), self.dead_letter_ttl);
-        let mut needs = needs::headline_and_problems(&ingestors, objects, now, ttl);
+        let mut needs = needs::headline_and_problems(&ingestors, objects, self.clock.now());
         if self.purging.is_overdue() {
             needs::add_overdue_purge(&mut needs, &self.gateway_name);
         }

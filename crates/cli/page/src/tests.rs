@@ -261,7 +261,7 @@ fn most_urgent_need_comes_first() {
             ..IngestorHealth::default()
         },
     ];
-    let (headline, lines) = headline_and_problems(&endpoints, None, NOON, Duration::from_hours(24));
+    let (headline, lines) = headline_and_problems(&endpoints, None, NOON);
     assert_eq!(
         headline, "Nothing is urgent.",
         "any stranger can cause refusals"
@@ -278,7 +278,7 @@ fn most_urgent_need_comes_first() {
     let cause = "on disk: the cluster has 500 Observations";
     assert!(waits.detail.ends_with(cause), "{waits:?}");
     assert_eq!(
-        headline_and_problems(&[], Some(&HealthReport::default()), NOON, Duration::ZERO).0,
+        headline_and_problems(&[], Some(&HealthReport::default()), NOON).0,
         "Nothing needs attention."
     );
 }
@@ -320,7 +320,7 @@ fn every_failing_object_is_named() {
             reason: "ReceiverFails".to_owned(),
             message: String::new(),
         });
-        let (headline, lines) = headline_and_problems(&[], Some(&report), NOON, Duration::ZERO);
+        let (headline, lines) = headline_and_problems(&[], Some(&report), NOON);
         (headline, lines.len(), omissions(Some(&report)))
     };
     assert_eq!(add(Level::Warning, "a/b").0, "Nothing is urgent.");
@@ -334,7 +334,7 @@ fn every_failing_object_is_named() {
         many[100],
         ("102 objects need attention.".to_owned(), 100, more)
     );
-    let unread = headline_and_problems(&[], None, NOON, Duration::ZERO);
+    let unread = headline_and_problems(&[], None, NOON);
     assert_eq!(unread.0, "No known problems.");
 }
 

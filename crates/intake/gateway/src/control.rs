@@ -134,6 +134,12 @@ impl ControlLoop {
     fn apply(&mut self, input: Input) {
         forwarding::note_change(&self.shared.forward_objects, &input);
         self.shared.listed_backlog.note_change(&input);
+        self.shared
+            .intake
+            .local
+            .pools
+            .namespaces
+            .note_change(&input);
         self.catalog.apply(input);
     }
 

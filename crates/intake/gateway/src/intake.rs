@@ -19,6 +19,7 @@ pub(crate) mod owner;
 mod preview;
 pub(crate) mod region;
 mod reply;
+mod revive;
 pub(crate) mod ring;
 mod store;
 

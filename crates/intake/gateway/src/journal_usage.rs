@@ -1,6 +1,9 @@
 //! Shows how full each Ingestor's share of the journal is, and whose dead letters were evicted or have lost their
 //! namespace: in statuses, metrics and the log.
 
+mod letters;
+mod orphans;
+
 use std::{
     cmp::Reverse,
     collections::{HashMap, HashSet},
@@ -15,7 +18,9 @@ use prometheus::{
 };
 use tracing::warn;
 
-use super::{Error, Surroundings, facts::StatusTable};
+pub(crate) use self::orphans::KnownNamespaces;
+use self::{letters::LetterReview, orphans::Orphan};
+use super::{Error, Surroundings, facts::StatusTable, journals::OpenJournal};
 use api::decision::Identity;
 use base::{IngestorUid, Millis, QueueId, time::Clock};
 use journal::{
@@ -48,17 +53,22 @@ struct UsageReader {
     journal: Arc<dyn Journal>,
     queues: Arc<dyn ForwardQueues>,
     statuses: Arc<StatusTable>,
-    descriptions: [GaugeVec; 4],
+    namespaces: KnownNamespaces,
+    /// As of the last review.
+    orphans: Arc<parking_lot::Mutex<Vec<Orphan>>>,
+    descriptions: [GaugeVec; 5],
 }
 
-pub(super) fn start(statuses: Arc<StatusTable>, process: &Surroundings<'_>) -> Result<(), Error> {
+pub(super) fn start(journal: &OpenJournal, process: &Surroundings<'_>) -> Result<(), Error> {
     let Some(queues) = process.journal.forward_queues() else {
         return Ok(());
     };
     let reader = UsageReader {
         journal: Arc::clone(&process.journal),
         queues,
-        statuses,
+        statuses: Arc::clone(&journal.statuses),
+        namespaces: journal.pools.namespaces.clone(),
+        orphans: Arc::default(),
         descriptions: empty_gauges()?,
     };
     process.registry.register(Box::new(reader.clone()))?;
@@ -97,7 +107,7 @@ impl UsageReader {
         tallies
     }
 
-    /// Returns the used part of the share of each Ingestor with waiting events, and one of its queues that has some.
+    /// Returns the used part of the share of each Ingestor with waiting or failed events, and one of its queues that has some.
     /// The journal may know a deleted Ingestor's name only by that.
     ///
     /// Queues with `whenFull: DropOldest` never fill the share, so the part is that of the room which they leave.
@@ -105,7 +115,9 @@ impl UsageReader {
         &self,
         mut tallies: Vec<(IngestorUid, Tally)>,
     ) -> HashMap<IngestorUid, (f64, IngestorUid)> {
-        tallies.retain(|(_, tally)| tally.backlog > 0);
+        tallies.retain(|(queue, tally)| {
+            tally.backlog > 0 || tally.dead_lettered > 0 && self.journal.share(queue).used > 0
+        });
         let mut waiting: HashMap<IngestorUid, (u64, IngestorUid)> = HashMap::new();
         for (queue, tally) in tallies {
             let is_dropping = self
@@ -133,8 +145,7 @@ impl UsageReader {
 
     async fn report(&self, clock: &dyn Clock) -> ! {
         let mut before: HashMap<IngestorUid, JournalUsage> = HashMap::new();
-        let (mut eviction_log, mut failure_log) = (LogThrottle::default(), LogThrottle::default());
-        let started_at = clock.now();
+        let (mut letters, mut failure_log) = (LetterReview::new(clock), LogThrottle::default());
         let (mut cursor, mut ratios) = (Cursor::default(), HashMap::new());
         loop {
             let mut usages: HashMap<IngestorUid, JournalUsage> = HashMap::new();
@@ -148,37 +159,7 @@ impl UsageReader {
                         .is_share_half_full = true;
                 }
             }
-            for (ingestor, counts) in self.queues.letter_counts() {
-                if counts.unreplayed > 0 {
-                    let of_queue = ingestor.split_forward_queue().map(|(owner, _)| owner);
-                    let of_mapping = if of_queue.is_none() {
-                        counts.unhandled
-                    } else {
-                        0
-                    };
-                    let usage = usages
-                        .entry(of_queue.unwrap_or_else(|| ingestor.clone()))
-                        .or_default();
-                    usage.dead_letters += counts.unreplayed;
-                    *usage.unhandled_mapping_letters.get_or_insert(0) += of_mapping;
-                }
-                let Some(evicted) = counts.evicted else {
-                    continue;
-                };
-                let known = before.get(&ingestor).and_then(|it| it.last_evicted_at);
-                if evicted.last_at > known.unwrap_or(started_at)
-                    && eviction_log.should_log((), clock.instant())
-                {
-                    let (namespace, name) = self
-                        .owner_of(&ingestor)
-                        .map(|it| (it.namespace, it.name))
-                        .unwrap_or_default();
-                    warn!(%namespace, ingestor = %name, total = evicted.count, "dead letters were deleted for lack of room (--journal-letter-bytes)");
-                }
-                let usage = usages.entry(ingestor).or_default();
-                (usage.evicted_dead_letters, usage.last_evicted_at) =
-                    (evicted.count, Some(evicted.last_at));
-            }
+            letters.review(self, &mut usages).await;
             let since = Millis(clock.now().0.saturating_sub(EVICTED_IDS_SHOWN_MS));
             for ingestor in self.queues.evicted_ids_since(since) {
                 usages.entry(ingestor).or_default().forgets_ids = true;
@@ -232,7 +213,7 @@ impl UsageReader {
                 Some((ingestor, _)) => (ingestor, &destinations),
                 None => (queue, &observations),
             };
-            if counts.unhandled > 0 && self.statuses.facts(&ingestor).is_some() {
+            if !self.statuses.is_abandoned(&ingestor) {
                 gauge.add(to_f64(counts.unhandled));
             }
         }
@@ -251,7 +232,7 @@ impl UsageReader {
     }
 }
 
-fn empty_gauges() -> prometheus::Result<[GaugeVec; 4]> {
+fn empty_gauges() -> prometheus::Result<[GaugeVec; 5]> {
     let gauges = |name, help| GaugeVec::new(Opts::new(name, help), &["namespace", INGESTOR]);
     Ok([
         gauges(
@@ -260,7 +241,7 @@ fn empty_gauges() -> prometheus::Result<[GaugeVec; 4]> {
         )?,
         gauges(
             "journal_dead_letter_evicted_timestamp_seconds",
-            "When an unreplayed dead letter was last deleted for lack of room, of the 100 latest Ingestors",
+            "When an unhandled dead letter was last deleted, for lack of room or for its age, of the 100 latest Ingestors",
         )?,
         GaugeVec::new(
             Opts::new(
@@ -272,9 +253,16 @@ fn empty_gauges() -> prometheus::Result<[GaugeVec; 4]> {
         GaugeVec::new(
             Opts::new(
                 "journal_unhandled_dead_letters",
-                "Dead letters that nobody has retried or cancelled, without expired ones and those of deleted Ingestors, by output: observations or destinations",
+                "Dead letters that nobody has retried or cancelled, without expired ones and those of deleted namespaces, by output: observations or destinations",
             ),
             &["output"],
+        )?,
+        GaugeVec::new(
+            Opts::new(
+                "journal_orphaned_dead_letters",
+                "Unhandled dead letters of an Ingestor that was deleted or renamed, of the 100 with the most. overdue: one is a week old",
+            ),
+            &["namespace", INGESTOR, "overdue"],
         )?,
     ])
 }
@@ -285,7 +273,7 @@ impl Collector for UsageReader {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let Ok([shares, evictions, replaced, unhandled]) = empty_gauges() else {
+        let Ok([shares, evictions, replaced, unhandled, orphaned]) = empty_gauges() else {
             return Vec::new();
         };
         let ratios = self.share_ratios(self.all_tallies()).into_values();
@@ -306,7 +294,17 @@ impl Collector for UsageReader {
         self.set_highest(&evictions, evicted.collect());
         self.count_letters_of_replaced_namespaces(&replaced);
         self.count_unhandled_letters(&unhandled);
-        [shares, evictions, replaced, unhandled]
+        for orphan in self.orphans.lock().iter().take(MAX_SERIES) {
+            let (
+                Identity {
+                    namespace, name, ..
+                },
+                overdue,
+            ) = (&orphan.owner, orphan.is_overdue.to_string());
+            let gauge = orphaned.with_label_values(&[namespace, name, &overdue]);
+            gauge.add(to_f64(orphan.unhandled));
+        }
+        [shares, evictions, replaced, unhandled, orphaned]
             .iter()
             .flat_map(Collector::collect)
             .collect()

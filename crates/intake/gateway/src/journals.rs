@@ -29,6 +29,7 @@ use history::History;
 use journal::{
     Appender, Journal, Parts, appender_of,
     facts::FactSource,
+    forward::ForwardQueues,
     pace::Paced,
     port::{Letters, Log},
 };
@@ -46,6 +47,7 @@ pub(crate) struct Pools {
     /// The local journal has its own turns, so that a store that hangs can't hold up its searches.
     pub(crate) stored_search_turns: history::SearchTurns,
     pub(crate) subscribers: crate::sharing::SubscriberSlot,
+    pub(crate) namespaces: journal_usage::KnownNamespaces,
 }
 
 /// A journal that the gateway serves, with what the gateway knows about its events.
@@ -55,6 +57,7 @@ pub(crate) struct OpenJournal {
     pub(crate) log: Arc<dyn Log>,
     pub(crate) appender: Arc<dyn Appender>,
     pub(crate) dead_letters: Arc<dyn Letters>,
+    pub(crate) queues: Option<Arc<dyn ForwardQueues>>,
     /// `None` for the local journal, which has each spec before a route does.
     pub(crate) specs: Option<SpecRecorder>,
     pub(crate) statuses: Arc<StatusTable>,
@@ -85,6 +88,7 @@ impl OpenJournal {
             log: Arc::<Parts<_>>::clone(&parts),
             appender: appender_of(&process.journal),
             dead_letters: parts,
+            queues: process.journal.forward_queues(),
             specs: None,
             statuses: Arc::new(statuses),
             recent: Arc::new(Recent::new(recent_bytes, process.clock.now())),
@@ -139,7 +143,7 @@ impl JournalHandle {
         shared: &Shared,
         process: &Surroundings<'_>,
     ) -> Result<Self, Error> {
-        journal_usage::start(Arc::clone(&journal.statuses), process)?;
+        journal_usage::start(&journal, process)?;
         let history = forwarding::start_history(&journal, history, shared, process)?;
         Ok(Self {
             paced: forwarding::start(&journal, history.as_deref(), has_lease, shared, process)?,

@@ -256,6 +256,7 @@ impl PreparedGateway {
             history: history::SharedLimit::default(),
             stored_search_turns: history::SearchTurns::default(),
             subscribers: Arc::default(),
+            namespaces: journal_usage::KnownNamespaces::default(),
         };
         let local = OpenJournal::new(process, pools, self.options.recent_bytes);
         let draining = local.closing.clone();

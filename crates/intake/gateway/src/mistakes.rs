@@ -5,6 +5,5 @@ base::declare_mistakes! {
     StalledOwnerMeansOwnJournal,
     UnseenMeansDeleted,
     WaitingCountsAsStall,
-    InvalidEntryLosesKey,
     FloorPassesOpenWrite,
 }

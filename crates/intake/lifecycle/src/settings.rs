@@ -1,5 +1,8 @@
 //! Derives the names and limits of a gateway's journals from its configuration.
 
+use std::time::Duration;
+
+use base::letter_kind::WEEK;
 use config::{Config, SyncMode};
 use journal::wal;
 
@@ -15,7 +18,8 @@ pub(crate) fn journal_options(config: &Config) -> wal::Options {
         keys,
         keys_per_ingestor: keys / 4,
         letter_bytes: config.journal.letter_bytes.0,
-        letter_age: config.journal.letter_age,
+        letter_age: config.journal.letter_age.unwrap_or(Duration::MAX),
+        handled_letter_age: config.journal.letter_age.map_or(WEEK, |age| age.min(WEEK)),
         durability: match config.journal.sync {
             SyncMode::Durable => wal::Durability::Synced,
             SyncMode::UnsafeNoSync => wal::Durability::Unsafe,

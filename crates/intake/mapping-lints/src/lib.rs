@@ -121,6 +121,26 @@ pub fn find_in_entry(
     findings
 }
 
+/// Returns a finding for each entry whose `when` fails on a body that lacks a field. Every event may have that, so no
+/// status shows these. An entry that also reads something else, such as the header with the event's type, is trusted.
+#[must_use]
+pub fn unguarded_whens(ingestor: &Ingestor) -> Vec<Finding> {
+    let entries = ingestor.spec.output.destinations.iter().enumerate();
+    let finding = |(index, entry): (usize, &api::ingestor::Forward)| {
+        let when = Program::compile(entry.when.as_ref()?, Scope::REQUEST).ok()?;
+        let mut lookups = when.lookups().into_iter();
+        let may_fail = when.uses() == Scope::default().with(Variable::Body)
+            || lookups.any(|it| it.variable == Variable::Body && it.needed);
+        let advice = decide::forward::when_advice(&when).filter(|_| may_fail)?;
+        Some(Finding {
+            field: format!("output.destinations[{index}].when"),
+            why: format!("each event on which it fails becomes a dead letter. If {advice}"),
+            fatal: false,
+        })
+    };
+    entries.filter_map(finding).collect()
+}
+
 /// Returns whether a condition is false without reading anything. A plain `false` is meant so.
 fn is_false_by_mistake(text: &str) -> bool {
     let evaluate = |program: Program| {

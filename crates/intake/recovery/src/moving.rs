@@ -24,7 +24,10 @@ use crate::{
 use base::{LetterId, Millis, PackedEvent, QueueId, SpecDigest};
 use journal::{AppendError, Journal as _};
 use ops::{
-    admin::{events::replay_event, token::TOKEN_FILE},
+    admin::{
+        events::{Judge, NotSelected, event_to_retry},
+        token::TOKEN_FILE,
+    },
     audit::Access,
     recovery::{Progress, QueueProgress, Request, Source},
 };
@@ -46,6 +49,8 @@ struct Route {
     stays_by_placement: bool,
     sources: Vec<SourceQueue>,
     dead_letters: VecDeque<(Arc<SourceJournal>, LetterId)>,
+    /// Number of further dead letters, which stay since `when` still gives no answer for them.
+    withheld: u64,
     moved: u64,
     /// True if it was to move, and can't.
     has_failed: bool,
@@ -260,6 +265,7 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
                 stays_by_placement: target.as_ref().is_err_and(Stay::is_by_placement),
                 sources: Vec::new(),
                 dead_letters: VecDeque::new(),
+                withheld: 0,
                 moved: 0,
                 has_failed: false,
                 is_ordered: false,
@@ -323,7 +329,7 @@ impl Route {
             ingestor: self.ingestor.clone(),
             destination: self.destination.clone(),
             waiting: self.waiting(),
-            dead_letters: self.dead_letters.len() as u64,
+            dead_letters: self.dead_letters.len() as u64 + self.withheld,
             moved: self.moved,
             stay: self.target.clone().err(),
             stays_by_placement: self.stays_by_placement,
@@ -377,7 +383,10 @@ impl Route {
             )));
         };
         if batch.is_empty() {
-            return self.retry_dead_letters().await.map_err(TryAgain);
+            let entry = own.wal.spec_in_force(&target);
+            let entry =
+                entry.ok_or_else(|| TryAgain(format!("the gateway is loading {ingestor}")))?;
+            return self.retry_dead_letters(&entry.text).await.map_err(TryAgain);
         }
         let announce = |copies: &[PackedEvent]| {
             if matches!(request.source, Source::Cache(_)) {
@@ -410,9 +419,10 @@ impl Route {
         Ok(())
     }
 
-    /// Queues one batch of dead letters again in their own journals, which note that durably.
-    async fn retry_dead_letters(&mut self) -> Result<(), String> {
-        let (mut replays, mut bytes, mut count) = (Vec::new(), 0, 0);
+    /// Queues one batch of dead letters again in their own journals, which note that durably. `entry` is the spec of
+    /// the queue to which they then move.
+    async fn retry_dead_letters(&mut self, entry: &str) -> Result<(), String> {
+        let (mut retries, mut bytes, mut count) = (Vec::new(), 0, 0);
         for (journal, id) in self.dead_letters.iter().take(batch::MAX_EVENTS) {
             count += 1;
             let letter = journal.wal.letter(*id).await;
@@ -423,14 +433,22 @@ impl Route {
             let spec = spec.map_or(letter.event.spec, |text| SpecDigest::of(&text));
             bytes += letter.event.body.len() as u64;
             if !letter.replayed {
-                replays.push(journal.wal.replay(replay_event(&letter, spec), false));
+                // It returns whether the dead letter stays.
+                retries.push(async move {
+                    match event_to_retry(&*journal.queues, &letter, spec, Judge::Entry(entry)).await
+                    {
+                        Ok(event) => journal.wal.replay(event, false).await.map(|_| false),
+                        Err(why) => Ok(why != NotSelected::False),
+                    }
+                });
             }
             if bytes >= batch::MAX_BYTES {
                 break;
             }
         }
-        let retried = try_join_all(replays).await;
-        retried.map_err(|error| format!("a dead letter can't be retried: {error}"))?;
+        let retried = try_join_all(retries).await;
+        let stays = retried.map_err(|error| format!("a dead letter can't be retried: {error}"))?;
+        self.withheld += stays.into_iter().map(u64::from).sum::<u64>();
         self.dead_letters.drain(..count);
         Ok(())
     }

@@ -31,6 +31,15 @@ impl Program {
         lookups
     }
 
+    /// Returns the keys of a variable that the expression reads or tests for. `None`: it uses the whole map, or a key
+    /// that it computes.
+    #[must_use]
+    pub fn keys_used(&self, variable: Variable) -> Option<Vec<Arc<str>>> {
+        let mut keys = Some(Vec::new());
+        collect_keys(&self.tree, variable, &mut keys);
+        keys
+    }
+
     /// Returns the constant strings that can be the expression's result, such as `high` and `low` of `body.open ?
     /// 'high' : 'low'`. The bool says whether there is no other result.
     #[must_use]
@@ -165,6 +174,27 @@ fn collect_lookups(node: &Node, is_required: bool, lookups: &mut Vec<Lookup>) {
             }
         }
         _ => node.for_each_child(&mut |child| collect_lookups(child, is_required, lookups)),
+    }
+}
+
+/// Adds the fixed keys by which a node and its children use a variable. Any other use of it leaves `None`.
+fn collect_keys(node: &Node, variable: Variable, keys: &mut Option<Vec<Arc<str>>>) {
+    let is_variable = |node: &Node| matches!(node.kind, Kind::Variable(it) if it == variable);
+    let key = match &node.kind {
+        Kind::Binary(Operator::In, pair)
+            if let [key, map] = &**pair
+                && is_variable(map) =>
+        {
+            compared_strings(Operator::Equal, key).pop()
+        }
+        _ => access_path(node)
+            .filter(|(it, _)| *it == variable)
+            .and_then(|(_, path)| path.into_iter().next()),
+    };
+    match (key, keys.as_mut()) {
+        (Some(key), Some(keys)) => keys.push(key),
+        _ if is_variable(node) => *keys = None,
+        _ => node.for_each_child(&mut |child| collect_keys(child, variable, keys)),
     }
 }
 

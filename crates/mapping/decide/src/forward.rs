@@ -4,6 +4,7 @@ mod header_bytes;
 mod headers;
 pub mod owed;
 pub mod records;
+mod selection;
 mod shared;
 mod stored_policy;
 #[cfg(test)]
@@ -16,11 +17,12 @@ use api::{
     ingestor::Forward,
 };
 use base::{
-    Event, EventWith, HISTORY_QUEUE, Headers, IngestorUid, PackedEvent, QueueId, SpecDigest,
-    packed, with_headers,
+    Event, EventWith, HISTORY_QUEUE, Headers, IngestorUid, Letter, PackedEvent, QueueId,
+    SpecDigest, packed, with_headers,
 };
 use cel::{Budget, Inputs, Literals, Program, Scope, Value, Variable};
 
+use self::selection::Selector;
 pub use self::{
     header_bytes::{original_value, stored_value},
     headers::{
@@ -28,6 +30,7 @@ pub use self::{
         has_looped, header, is_own, is_removed, is_resent, is_reserved, mark_resent, received_at,
         webhook_id,
     },
+    selection::{WITHHELD_HEADER, is_withheld, release, when_advice},
     shared::{SharedEvent, SharingCondition, SharingFilter, TeamVariable},
     stored_policy::StoredPolicy,
 };
@@ -55,7 +58,7 @@ pub struct CompiledQueue {
     pub text: String,
     digest: SpecDigest,
     spec: QueueSpec,
-    when: Option<Program>,
+    when: Selector,
     key: Option<Program>,
 }
 
@@ -71,6 +74,8 @@ impl Eq for CompiledQueue {}
 #[derive(Debug, Default)]
 pub struct Copies {
     pub events: Vec<PackedEvent>,
+    /// The copies on which `when` has given no answer, each with the dead letter that it must be stored as.
+    pub withheld: Vec<(PackedEvent, Letter)>,
     /// The queue whose expression failed, and what the status says about it.
     pub errors: Vec<(QueueId, String)>,
 }
@@ -81,13 +86,20 @@ impl CompiledQueue {
     /// # Errors
     /// An expression doesn't compile. The error's field is `when` or `key`.
     pub fn new(ingestor: Identity, entry: QueueEntry) -> Result<Self, CompileError> {
-        let compile = |field, text: Option<&str>| {
-            let program = text.map(|text| Program::compile(text, Scope::REQUEST));
-            let program = program.transpose();
-            program.map_err(|error| CompileError::at(field, error.to_string()))
-        };
-        let when = compile("when", entry.when.as_deref())?;
-        let key = compile("key", entry.key.as_deref())?;
+        if let Selector::Invalid(why) = Selector::of(entry.when.as_deref()) {
+            return Err(CompileError::at("when", why));
+        }
+        Self::with_any_when(ingestor, entry)
+    }
+
+    /// Compiles an entry like [`Self::new`], but withholds every event if `when` doesn't compile.
+    pub fn with_any_when(ingestor: Identity, entry: QueueEntry) -> Result<Self, CompileError> {
+        let when = Selector::of(entry.when.as_deref());
+        let key = entry.key.as_deref();
+        let key = key
+            .map(|text| Program::compile(text, Scope::REQUEST))
+            .transpose();
+        let key = key.map_err(|error| CompileError::at("key", error.to_string()))?;
         let id = IngestorUid(ingestor.uid.as_str().into()).forward_queue(&entry.destination);
         let spec = QueueSpec {
             ingestor,
@@ -109,7 +121,7 @@ impl CompiledQueue {
     #[must_use]
     pub fn from_stored(text: &str) -> Option<Self> {
         let spec: QueueSpec = serde_json::from_str(text).ok()?;
-        let queue = Self::new(spec.ingestor, spec.forward).ok()?;
+        let queue = Self::with_any_when(spec.ingestor, spec.forward).ok()?;
         queue.with_policy(StoredPolicy::in_spec(text)).ok()
     }
 
@@ -134,17 +146,8 @@ impl CompiledQueue {
         &self.spec.forward.destination
     }
 
-    /// Returns the same queue, which takes every event whatever its `when` says.
-    #[must_use]
-    pub fn unfiltered(&self) -> Self {
-        Self {
-            when: None,
-            ..self.clone()
-        }
-    }
-
     fn programs(&self) -> impl Iterator<Item = &Program> {
-        self.when.iter().chain(&self.key)
+        self.when.program().into_iter().chain(&self.key)
     }
 
     /// Returns the copy of `event` for this queue, ready to be sent.
@@ -222,7 +225,7 @@ pub fn entry_reads_body(entry: &Forward) -> bool {
     texts.filter(|text| text.contains("body")).any(reads_body)
 }
 
-/// Returns a copy of `event` for each queue whose `when` isn't false. A failed expression loses no event.
+/// Returns a copy of `event` for each queue whose `when` is true, and withholds one for each whose `when` fails.
 #[must_use]
 pub fn copies(queues: &[CompiledQueue], event: &EventWith<impl Headers>) -> Copies {
     let inputs =
@@ -254,19 +257,16 @@ fn copies_with(
     };
     for queue in queues {
         let name = queue.destination();
-        let mut report = |field: &str, consequence: &str, why: String| {
+        let mut report = |field: &str, consequence: &str, why: &str| {
             let message =
                 format!("{field} of the Destination {name} failed, so {consequence}: {why}");
             copies.errors.push((queue.id.clone(), message));
         };
-        match queue
-            .when
-            .as_ref()
-            .map(|when| evaluate(when, &mut budget).and_then(to_bool))
-        {
-            Some(Ok(false)) => continue,
-            Some(Ok(true)) | None => {}
-            Some(Err(why)) => report("`when`", "the event was forwarded", why),
+        let selected = queue.when.select(|when| evaluate(when, &mut budget));
+        match &selected {
+            Ok(false) => continue,
+            Ok(true) => {}
+            Err(letter) => report("`when`", "it doesn't get the event", &letter.message),
         }
         let key = queue.key.as_ref().map(|key| {
             std::mem::swap(budget.literals(), &mut key_literals);
@@ -275,10 +275,14 @@ fn copies_with(
             to_key(value?, &mut key_literals)
         });
         let key = key.unwrap_or(Ok(None)).unwrap_or_else(|why| {
-            report("`key`", "the event has no key", why);
+            report("`key`", "the event has no key", &why);
             None
         });
-        copies.events.push(queue.copy(event, key.as_deref()));
+        let copy = queue.copy(event, key.as_deref());
+        match selected {
+            Ok(_) => copies.events.push(copy),
+            Err(letter) => copies.withheld.push((selection::withhold(copy), letter)),
+        }
     }
     copies
 }

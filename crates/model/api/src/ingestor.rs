@@ -45,7 +45,9 @@ pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
 #[doc(hidden)]
 pub use journal_usage::dead_letters_advice;
-pub use journal_usage::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN};
+pub use journal_usage::{
+    BACKLOG_GROWING, DEAD_LETTERS_EVICTED, DEAD_LETTERS_OVERDUE, EvictedDeadLetters, IDS_FORGOTTEN,
+};
 pub use journals::{JOURNALS_IN_STATUS, JournalCounts, QueueCounts};
 pub use keys::{
     CaSource, Claim, ConfigMapRef, HttpAlgorithm, HttpSignatureAuth, JwtAlgorithm, JwtAuth,
@@ -394,7 +396,7 @@ pub struct IngestorStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = SAFE_INTEGER))]
     pub unhandled_dead_letters: Option<i64>,
-    /// Dead letters that were deleted for lack of room. Absent: there were none.
+    /// Unhandled dead letters that were deleted, for lack of room or at `--journal-letter-age`. Absent: there were none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub evicted_dead_letters: Option<EvictedDeadLetters>,
     /// The requests that gateways keep because of `output.keepFor`.

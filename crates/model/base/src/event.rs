@@ -52,7 +52,6 @@ pub struct EventWith<H> {
 
 /// An event and its copies for forward queues, which a journal stores in one write: all of them, or none.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Group {
     /// They get the positions directly in front of the event's, in this order.
     pub copies: Vec<PackedEvent>,
@@ -60,6 +59,8 @@ pub struct Group {
     pub event: PackedEvent,
     /// True if the same write may end the event, since its Ingestor makes no Observations.
     pub is_filtered: bool,
+    /// The queues whose copy is stored as this dead letter, and so never waits to be sent. Those copies come first.
+    pub withheld: Vec<(IngestorUid, Letter)>,
 }
 
 impl Group {
@@ -69,7 +70,15 @@ impl Group {
             copies,
             event,
             is_filtered: false,
+            withheld: Vec::new(),
         }
+    }
+
+    /// Returns the dead letter as which the copy for this queue is stored, if it is withheld.
+    #[must_use]
+    pub fn letter_for(&self, queue: &IngestorUid) -> Option<&Letter> {
+        let found = self.withheld.iter().find(|(id, _)| id == queue);
+        found.map(|(_, letter)| letter)
     }
 
     /// Returns the group that stores these events in their order. `None`: there is none.

@@ -329,7 +329,7 @@ fn problem_of_team(
     }
     let cause = arrears.and_then(|it| match &it.awaited?.refusal {
 _ if team.uid.is_none() => Some("this Ingestor is disabled. They wait for up to an hour".to_owned()),
-Some((AppendError::ShareFull, _)) => Some("this namespace's subscribers have used up their room in a gateway's journal. Mend or resume their Destinations that have a backlog".to_owned()),
+Some((AppendError::ShareFull, _)) => Some("this namespace's subscribers have used up their room in a gateway's journal. Mend or resume their Destinations that have a backlog, and retry or cancel their dead letters".to_owned()),
 Some((error, _)) => Some(error.to_string()),
 None => (!is_stopped).then(|| "it is still catching up".to_owned()),
 });

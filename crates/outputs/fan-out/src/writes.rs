@@ -13,7 +13,10 @@ pub fn writes_of(mut group: Group) -> Vec<Group> {
         .saturating_sub(adjacent_copies(body_bytes));
     // With the key, a refusal of a later write doesn't repeat this one.
     let key = group.event.key;
-    let alone = |copy| Group::new(Vec::new(), PackedEvent { key, ..copy });
+    let alone = |copy| Group {
+        withheld: group.withheld.clone(),
+        ..Group::new(Vec::new(), PackedEvent { key, ..copy })
+    };
     let mut writes: Vec<_> = group.copies.drain(..apart).map(alone).collect();
     writes.push(group);
     writes

@@ -7,7 +7,9 @@ use base::{Event, Millis, Position, RecordId};
 use decide::{
     forward::{
         header,
-        records::{DESTINATIONS_NOTE, REQUEST_ID_NOTE, adjacent_copies, annotate_packed},
+        records::{
+            DESTINATIONS_NOTE, REQUEST_ID_NOTE, WITHHELD_NOTE, adjacent_copies, annotate_packed,
+        },
     },
     names::{EVENT_TYPE_HEADER, MAX_TYPE_CHARS},
 };
@@ -30,6 +32,8 @@ pub struct KeptEvent {
     pub event: Event,
     /// Names of the Destinations that got a copy, in the order of the copies' positions.
     pub destinations: Vec<String>,
+    /// Names of those whose copy was withheld as a dead letter. These lie in front of the others.
+    pub withheld: Vec<String>,
     pub request_id: Option<Box<str>>,
 }
 
@@ -56,14 +60,17 @@ impl KeptEvent {
                 .rposition(|(name, _)| **name == *note)?;
             Some(event.headers.remove(index).1)
         };
-        let (request_id, names) = (take(REQUEST_ID_NOTE), take(DESTINATIONS_NOTE));
-        let names = names.as_deref().unwrap_or_default().split_terminator(',');
-        let destinations = names.map(str::to_owned).collect();
+        let request_id = take(REQUEST_ID_NOTE);
+        let [destinations, withheld] = [DESTINATIONS_NOTE, WITHHELD_NOTE].map(|note| {
+            let names = take(note).unwrap_or_default();
+            names.split_terminator(',').map(str::to_owned).collect()
+        });
         event.ingestor = event.ingestor.history_owner().unwrap_or(event.ingestor);
         Self {
             id,
             event,
             destinations,
+            withheld,
             request_id,
         }
     }
@@ -82,7 +89,8 @@ impl KeptEvent {
     pub(crate) fn copy_record(&self, destination: &str) -> Option<RecordId> {
         // The history's copy is one of the adjacent ones.
         let adjacent = adjacent_copies(self.event.body.len()) - 1;
-        let mut backwards = self.destinations.iter().rev().take(adjacent).zip(1..);
+        let all = self.withheld.iter().chain(&self.destinations);
+        let mut backwards = all.rev().take(adjacent).zip(1..);
         let (_, distance) = backwards.find(|(name, _)| *name == destination)?;
         let position = Position(self.id.position.0.checked_sub(distance)?);
         Some(RecordId {

@@ -32,7 +32,8 @@ impl History {
         destination: &str,
     ) -> Option<RecordId> {
         let adjacent = kept.copy_record(destination);
-        if adjacent.is_some() || !kept.destinations.iter().any(|it| it == destination) {
+        let mut with_copy = kept.destinations.iter().chain(&kept.withheld);
+        if adjacent.is_some() || !with_copy.any(|it| it == destination) {
             return adjacent;
         }
         let event = &kept.event;

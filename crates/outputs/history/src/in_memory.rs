@@ -107,6 +107,7 @@ fn as_kept(recent: &RecentEvent) -> Option<KeptEvent> {
         destinations: queues
             .filter_map(|queue| Some(queue.split_forward_queue()?.1.to_owned()))
             .collect(),
+        withheld: Vec::new(),
         request_id: recent.request_id.clone(),
     })
 }

@@ -220,7 +220,7 @@ impl History {
 }
 
 impl Target {
-    /// Returns the event to queue. `None`: the entry's `when` is false for it.
+    /// Returns the event to queue. `None`: the entry's `when` isn't true for it.
     fn copy(
         &self,
         kept: &KeptEvent,

@@ -623,6 +623,7 @@ fn format_1_opens() {
         id: record(7),
         event: plain,
         destinations: vec!["billing".to_owned()],
+        withheld: Vec::new(),
         request_id: Some("the-request".into()),
     };
     assert_eq!(

@@ -90,6 +90,8 @@ pub struct EntryPolicy {
     pub order: EntryOrder,
     /// Why the entry can't name a Destination with `subscribers`.
     pub sharing_fault: Option<&'static str>,
+    /// True if the queue has dead letters that nobody can retry, since its namespace is deleted or replaced.
+    pub is_namespace_gone: bool,
 }
 
 /// Says whether a queue's entry has `ordered`.
@@ -155,6 +157,7 @@ fn policy_of(
         dropping_entries: drops_oldest.then_some(NonZeroUsize::MIN),
         is_awaited: false,
         sharing_fault: None,
+        is_namespace_gone: policy.is_namespace_gone,
         order: if stored.iter().any(|it| it.ordered) {
             EntryOrder::Ordered
         } else {

@@ -391,10 +391,13 @@ fn degraded_condition(
     if inputs.facts.is_some_and(|report| report.share_full) {
         let consequence = journal_usage::consequence_of_full_share(inputs);
         let message = format!("the backlog has used up its share of the journal; {consequence}");
-        let cause = behind.map_or_else(String::new, |behind| format!("; {}", behind.message));
-        return condition_true(Reason::BacklogFull, format!("{message}{cause}"));
+        let causes = dead_letters::share_taken(inputs).into_iter();
+        let causes = causes.chain(behind.map(|it| it.message));
+        let parts: Vec<_> = [message].into_iter().chain(causes).collect();
+        return condition_true(Reason::BacklogFull, parts.join("; "));
     }
     let backlog = forward::dropped_condition(inputs).or(behind);
+    let backlog = backlog.or_else(|| dead_letters::overdue_condition(inputs));
     if let Some(backlog) = backlog.or_else(|| journal_usage::half_full_condition(inputs)) {
         return backlog;
     }

@@ -40,6 +40,8 @@ with_names! {
         KeyReused = "KeyReused",
         /// The API server refuses this Observation, although it accepts a test Observation with ordinary values.
         Refused = "Refused",
+        /// The limit of Observations leaves no room for a new finding.
+        NoRoomForFinding = "NoRoomForFinding",
     }
 }
 

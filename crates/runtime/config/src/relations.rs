@@ -215,7 +215,10 @@ fn check_positive(config: &Config, problems: &mut Problems) {
         ("body-timeout", gateway.body_timeout.is_zero()),
         ("idle-timeout", gateway.idle_timeout.is_zero()),
         ("sweep-interval", engine.sweep_interval.is_zero()),
-        ("journal-letter-age", config.journal.letter_age.is_zero()),
+        (
+            "journal-letter-age",
+            config.journal.letter_age == Some(Duration::ZERO),
+        ),
         ("max-connections", gateway.max_connections == 0),
         ("max-streams", gateway.max_streams == 0),
         ("max-body-bytes", gateway.max_body_bytes.0 == 0),

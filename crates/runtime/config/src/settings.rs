@@ -329,10 +329,12 @@ settings! {
         "journal-segment-bytes" GATEWAY "SIZE" => segment_bytes: Bytes = Bytes::mib(64),
         /// Number of deliveries that are remembered, to detect duplicates
         "journal-keys" GATEWAY "COUNT" => keys: u64 = 1_000_000,
-        /// Maximum size of all dead letters. For forwarded events, a namespace gets half of what others leave
+        /// Maximum size of the dead letters that may give way: retried, cancelled and expired ones, and those of a failing
+        /// `when`, of removed subscribers, and of findings without room. Others count towards their Ingestor's share
         "journal-letter-bytes" GATEWAY "SIZE" => letter_bytes: Bytes = Bytes::mib(256),
-        /// Time after which a dead letter is removed
-        "journal-letter-age" GATEWAY "TIME" => letter_age: Duration = Duration::from_hours(7 * 24),
+        /// Age at which a dead letter is deleted, and counted as dropped, although nobody has handled it. Unset: never.
+        /// Retried, cancelled and expired ones go after 7 days, or at this age if it is lower
+        "journal-letter-age" GATEWAY "TIME" => letter_age: Option<Duration> = None,
         /// Maximum size of the requests that are kept for Ingestors with output.keepFor; 0: none, and kept ones are
         /// deleted. Unset, `gateway` keeps its last limit or takes a twentieth of the journal's, and `dev` takes 256MiB
         "history-bytes" GATEWAY "SIZE" => history_bytes: Bytes = Bytes(0),

@@ -60,6 +60,9 @@ pub struct ChangeRequest {
     /// Name of the Destination that gets retried dead letters in place of their own. Older gateways refuse it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
+    /// Sends withheld copies without asking `when`.
+    #[serde(rename = "ignoreWhen", skip_serializing_if = "std::ops::Not::not")]
+    pub ignores_when: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -75,6 +78,8 @@ pub enum ChangeResult {
     Done,
     /// The namespace has no such waiting event or unreplayed dead letter any more.
     Gone,
+    /// The present `when` is false for a withheld copy, so its dead letter is cancelled instead of retried.
+    NotSelected,
     Refused(String),
 }
 

@@ -221,7 +221,7 @@ pub const LETTERS: &[(&str, Case)] = cases! { Subject::Journal:
         a_dead_letter_holds_the_event_whole
         a_dead_letter_is_replayed_once
         what_is_open_of_a_record_is_told_through_all_replays
-        the_oldest_dead_letters_leave;
+        failed_events_outlast_time_and_the_room_for_others;
 };
 
 pub const CASES: &[(&str, Case)] = &concat::<

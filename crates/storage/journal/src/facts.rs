@@ -163,16 +163,19 @@ pub struct ForwardState {
     pub is_awaited: bool,
     /// Set if senders get the responses of this entry, by `reply`. Only for the gateway.
     pub reply: Option<ReplyMode>,
+    /// True if the Destination was read, and its `retryOn` allows a request to be repeated. Only for the gateway.
+    pub may_repeat: bool,
     /// True if the entry has `ordered`. Only for the gateway.
     pub is_ordered: bool,
     /// Why the entry can't name a Destination with `subscribers`. Only for the gateway.
     pub sharing_fault: Option<&'static str>,
-    /// Number of copies that were stored: `sent + dead_lettered + damaged + dropped + backlog`.
+    /// Number of copies that were stored: `sent + dead_lettered + damaged + dropped + backlog`. A deleted dead letter
+    /// counts twice.
     pub queued: u64,
     pub sent: u64,
     pub dead_lettered: u64,
     pub damaged: u64,
-    /// Number of copies that were dropped or discarded while they waited.
+    /// Number of copies that were dropped or discarded while they waited, or deleted as unhandled dead letters.
     pub dropped: u64,
     pub backlog: u64,
     /// Number of unreplayed dead letters that were discarded.
@@ -258,7 +261,7 @@ pub struct HookReport {
 pub struct JournalUsage {
     /// True if waiting events take half of the Ingestor's share.
     pub is_share_half_full: bool,
-    /// Number of unreplayed dead letters that were removed for lack of room.
+    /// Number of unreplayed dead letters that were removed for lack of room, or for an age that the user has set.
     pub evicted_dead_letters: u64,
     pub last_evicted_at: Option<Millis>,
     /// Number of unreplayed dead letters, of the mapping and of all Destinations.
@@ -267,6 +270,12 @@ pub struct JournalUsage {
     /// some dead letters, or there are none.
     #[doc(hidden)]
     pub unhandled_mapping_letters: Option<u64>,
+    /// Number of unhandled dead letters that deleted Ingestors of the same name have left.
+    pub inherited_letters: u64,
+    /// True if an unhandled dead letter is a week old.
+    pub has_overdue_letters: bool,
+    /// Whole tenths of the share that failed events take.
+    pub letter_share_tenths: u32,
     /// True if ids of deliveries were recently forgotten before their window had ended.
     #[doc(hidden)]
     pub forgets_ids: bool,

@@ -56,8 +56,8 @@ pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
     /// Returns the part of a share that senders have left when its excess begins.
     fn headroom_bytes(&self) -> u64;
 
-    /// Returns the time for which a dead letter is kept.
-    fn letter_age(&self) -> Duration;
+    /// Returns the time for which the dead letter of a removed subscriber is kept.
+    fn handled_letter_age(&self) -> Duration;
 
     /// Returns the queues that a namespace's Ingestors have for a Destination, each with its number of dropped events.
     fn queues_for(&self, namespace: &str, destination: &str) -> Vec<(QueueId, u64)>;

@@ -39,8 +39,11 @@ pub struct LetterCounts {
     /// Number of events that have a dead letter which nobody has replayed.
     pub unreplayed: u64,
     /// Part of `unreplayed` that has failed: it has neither expired, nor has anybody cancelled it.
-    #[doc(hidden)]
     pub unhandled: u64,
+    /// When the oldest of those has failed.
+    pub unhandled_since: Option<Millis>,
+    /// Bytes of the Ingestor's share that those take which never give way.
+    pub share_bytes: u64,
     /// Part of `unreplayed` that has expired, and that nobody has cancelled.
     #[doc(hidden)]
     pub expired: u64,
@@ -49,8 +52,16 @@ pub struct LetterCounts {
     pub last_given_up_at: Option<Millis>,
     /// Dead letters that `zen-fabric events discard` has removed. The position covers the waiting events too.
     pub discarded: Option<RemovedLetters>,
-    /// Dead letters that were removed for lack of room.
+    /// Dead letters that were removed for lack of room or for their age, although nobody had retried or cancelled them.
     pub evicted: Option<RemovedLetters>,
+}
+
+impl LetterCounts {
+    /// Returns how many were deleted although nobody had retried or cancelled them.
+    #[must_use]
+    pub fn lost(&self) -> u64 {
+        self.evicted.map_or(0, |it| it.count)
+    }
 }
 
 /// Dead letters that were removed before their time.
@@ -204,8 +215,8 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         async {}.boxed()
     }
 
-    /// Turns a copy into a dead letter. Returns false if it was discarded, or stays queued since its namespace has no
-    /// room for that.
+    /// Turns a copy into a dead letter. Returns false if it was discarded, or stays queued since there is no room for
+    /// that.
     fn give_up<'a>(
         &'a self,
         queue: &'a QueueId,
@@ -269,6 +280,10 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         Vec::new()
     }
 
+    /// Returns the unhandled dead letters that may be those of a repeated event's copies: they are of its Ingestor and
+    /// of its millisecond. `own` is the event's first record.
+    fn unhandled_copies(&self, own: Position) -> Vec<LetterId>;
+
     /// Returns whether all dead letters of the event at a position were replayed. `None`: it has none.
     fn is_replayed(&self, _position: Position) -> Option<bool> {
         None
@@ -322,7 +337,7 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Removes a bounded number of a queue's oldest events, but never its newest, until it fits into its part. Half of
-    /// the Ingestor's share is divided into `parts`. Returns the number of removed events.
+    /// the Ingestor's share is divided into `parts`. Its dead letters go first. Returns the number of waiting events.
     fn drop_oldest<'a>(
         &'a self,
         _queue: &'a QueueId,

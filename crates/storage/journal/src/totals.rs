@@ -59,6 +59,7 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         merged.share_full |= other.share_full;
         let (usage, other_usage) = (&mut merged.journal_usage, other.journal_usage);
         usage.forgets_ids |= other_usage.forgets_ids;
+        merge_letters(usage, &other_usage);
         usage.is_share_half_full |= other_usage.is_share_half_full;
         usage.evicted_dead_letters = usage
             .evicted_dead_letters
@@ -107,6 +108,14 @@ pub fn unhandled_mapping_letters(usage: &JournalUsage) -> Option<u64> {
     usage
         .unhandled_mapping_letters
         .or_else(|| (usage.dead_letters == 0).then_some(0))
+}
+
+fn merge_letters(sum: &mut JournalUsage, other: &JournalUsage) {
+    sum.inherited_letters = sum
+        .inherited_letters
+        .saturating_add(other.inherited_letters);
+    sum.has_overdue_letters |= other.has_overdue_letters;
+    sum.letter_share_tenths = sum.letter_share_tenths.max(other.letter_share_tenths);
 }
 
 fn add_repeats(sum: &mut RepeatCounts, other: RepeatCounts) {

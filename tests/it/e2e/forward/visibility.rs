@@ -135,7 +135,7 @@ async fn an_ingestor_says_when_it_loses_ids() {
 }
 
 #[tokio::test]
-async fn dead_letters_of_both_kinds_are_counted_and_evictions_show() {
+async fn dead_letters_of_both_kinds_are_counted_and_need_no_room_of_their_own() {
     let shop = Shop::start_with(&["--journal-letter-bytes=1MiB"]).await;
     shop.destination("billing", json!({ "url": "http://127.0.0.1:1/" }))
         .await;
@@ -158,18 +158,11 @@ async fn dead_letters_of_both_kinds_are_counted_and_evictions_show() {
         )
         .await;
     }
-    let evicted = |status: IngestorStatus| {
-        (status.dead_lettered == Some(6) && status.evicted_dead_letters?.count == 3).then_some(())
-    };
-    shop.until_status(
-        "six dead letters, of which the three oldest of the mapping are evicted",
-        evicted,
-    )
+    shop.until_status("six dead letters", |status| {
+        (status.dead_lettered == Some(6) && status.unhandled_dead_letters == Some(6)).then_some(())
+    })
     .await;
-    shop.until_condition("Degraded=True DeadLettersEvicted")
-        .await;
-    shop.until_metric(r#"evicted_timestamp_seconds{ingestor="hook",namespace="shop"}"#)
-        .await;
+    assert_eq!(shop.dead_letters().await.len(), 6);
     shop.until_metric(&format!("forward_destination_dead_letters{{{BILLING}}} 1"))
         .await;
     shop.until_dead_letter("Loop").await;

@@ -164,7 +164,10 @@ fn lint_endpoint_and_mapping(ingestor: &Ingestor) -> Vec<Complaint> {
         let field = format!("spec.source.webhook.{}", refusal.field);
         complaints.push(error(field, refusal.why));
     }
-    for lint in lints {
+    for lint in lints
+        .into_iter()
+        .chain(mapping_lints::unguarded_whens(ingestor))
+    {
         let complaint = if lint.fatal { error } else { warning };
         complaints.push(complaint(format!("spec.{}", lint.field), lint.why));
     }

@@ -4,8 +4,8 @@ use futures::future::join_all;
 
 use super::{
     Args, Finding, metrics,
+    orphaned_letters::OrphanedLetters,
     regions::{self, OtherRegions},
-    replaced_namespaces::ReplacedNamespaces,
     store,
 };
 use crate::{admin_pods, fleet::FleetClient, http as client, journals::Asked};
@@ -17,12 +17,12 @@ const METRICS_PATH: &str = "/metrics";
 const NO_PODS: &str = "no journal, store or certificate was checked, because no running Pod has the chart's labels. Name each gateway and core with --metrics-url";
 
 /// Checks gateways and cores by their metrics: certificates, journals and clocks. Checks the store, if there is one.
-/// Fills `replaced` and `other_regions`, which combine the answers of all gateways.
+/// Fills `orphans` and `other_regions`, which combine the answers of all gateways.
 pub(super) async fn check(
     args: &Args,
     environment: &Environment,
     fleet_client: &FleetClient,
-    replaced: &mut ReplacedNamespaces,
+    orphans: &mut OrphanedLetters,
     other_regions: &mut OtherRegions,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
@@ -35,7 +35,7 @@ pub(super) async fn check(
             journal_lists.push((url.as_str(), list));
         }
         let text = answer.as_deref().unwrap_or_default();
-        replaced.add(text);
+        orphans.add(text);
         if regions::are_known(text) {
             let known = admin_pods::get(&http, url, regions::PATH).await;
             other_regions.add(url, known.as_deref());
@@ -81,7 +81,7 @@ pub(super) async fn check(
             journal_lists.push((pod.name.as_str(), get(pod, journals::PATH).await));
         }
         let text = answer.as_deref().unwrap_or_default();
-        replaced.add(text);
+        orphans.add(text);
         if regions::are_known(text) {
             let known = get(pod, regions::PATH).await;
             other_regions.add(&pod.name, known.as_deref());

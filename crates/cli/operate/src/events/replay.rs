@@ -8,7 +8,7 @@ use crate::{
     process::{self, Client},
     terminal::count_events,
 };
-use api::destination::DestinationReason;
+use base::letter_kind::LetterKind;
 use command::{Exit, Failure, Streams, output::Format};
 use ops::admin::wire::{BatchReplay, BatchReplayed, LetterName, Page, Replayed, Summary};
 
@@ -20,7 +20,7 @@ pub(super) struct Args {
     /// Ids of the dead letters, log/position/index, as `list` prints them
     #[arg(required_unless_present = "all")]
     ids: Vec<LetterName>,
-    /// Replay every dead letter that was not replayed before, except those with the reason Expired
+    /// Replay every dead letter that was not replayed before, except expired and cancelled ones
     #[arg(long, conflicts_with_all = ["ids", "force"])]
     all: bool,
     /// With --all: only the dead letters of forwarded events that this Destination didn't get. With --namespace, its
@@ -52,8 +52,8 @@ struct Replay<'a, 'b> {
     streams: &'a mut Streams<'b>,
     exit: Exit,
     warnings: BTreeSet<String>,
-    /// Number of expired events that `--all` has left out.
-    expired: usize,
+    /// Number of expired and cancelled events that `--all` has left out.
+    left_out: usize,
 }
 
 pub(super) async fn run(
@@ -75,7 +75,7 @@ pub(super) async fn run(
         streams,
         exit: Exit::Success,
         warnings: BTreeSet::new(),
-        expired: 0,
+        left_out: 0,
     };
     if args.all {
         for client in clients {
@@ -91,11 +91,11 @@ pub(super) async fn run(
     for warning in &replay.warnings {
         writeln!(replay.streams.err, "warning: {}", one_line(warning))?;
     }
-    if replay.expired > 0 {
+    if replay.left_out > 0 {
         writeln!(
             replay.streams.err,
-            "note: {} left out: expired. An expired event is replayed only by its id",
-            count_events(replay.expired)
+            "note: {} left out: expired or cancelled. Such an event is replayed only by its id",
+            count_events(replay.left_out)
         )?;
     }
     Ok(replay.exit)
@@ -111,7 +111,7 @@ impl Replay<'_, '_> {
             !letter.replayed
                 && (destination.is_none() || destination_of(letter).as_deref() == destination)
         };
-        let (mut ids, expired_before) = (Vec::new(), self.expired);
+        let (mut ids, left_out_before) = (Vec::new(), self.left_out);
         let mut cursor: Option<String> = None;
         loop {
             let page = client.list(cursor.as_deref(), PAGE_SIZE).await;
@@ -120,10 +120,10 @@ impl Replay<'_, '_> {
                 return Ok(());
             };
             for letter in items.into_iter().filter(is_wanted) {
-                if letter.reason == DestinationReason::Expired {
-                    self.expired += 1;
-                } else {
+                if LetterKind::of_reason(&letter.reason).is_unhandled() {
                     ids.push(letter.id);
+                } else {
+                    self.left_out += 1;
                 }
             }
             match next {
@@ -137,7 +137,7 @@ impl Replay<'_, '_> {
             }
         }
         if let Some(destination) =
-            destination.filter(|_| ids.is_empty() && self.expired == expired_before)
+            destination.filter(|_| ids.is_empty() && self.left_out == left_out_before)
         {
             let gateway = client.name().unwrap_or("this gateway");
             writeln!(
@@ -182,7 +182,9 @@ impl Replay<'_, '_> {
             }
             Err(why) => {
                 writeln!(self.streams.err, "{id} not replayed: {}", one_line(&why))?;
-                self.exit = Exit::Failure;
+                if why != ops::admin::events::NotSelected::False.to_string() {
+                    self.exit = Exit::Failure;
+                }
             }
         }
         Ok(())

@@ -152,7 +152,7 @@ impl Destination {
         })
     }
 
-    /// Applies the entry's `when` and `key` to the copy of an event. `None`: the Destination doesn't get the event.
+    /// Applies the entry's `when` and `key` to the copy of an event. `None`: the Destination doesn't get the event, also if `when` fails.
     pub(super) fn select(
         &self,
         event: &Event,

@@ -13,7 +13,7 @@ use super::{
     find::{Finder, Query, Report, UNDELIVERED},
     merged::{EventKey, MergedEvents},
     name_of,
-    plan::{Batch, LeftOut, Plan},
+    plan::{Batch, LeftOut, Plan, WITHHELD},
 };
 use crate::{
     events::one_line,
@@ -58,8 +58,14 @@ pub async fn retry(
     change.to = args.to.as_deref().map(name_of);
     change.plan.target = change.to.map(str::to_owned);
     change.plan.only.extend(change.to.map(|_| Outcome::Failed));
-    change.only = args
-        .failed
+    change.plan.only_cancelled = args.cancelled;
+    if args.ignore_when && args.common.ids.is_empty() {
+        return Err(Failure::usage(
+            "--ignore-when needs the id of each event that it is to send",
+        ));
+    }
+    change.ignores_when = args.ignore_when;
+    change.only = (args.failed || args.cancelled)
         .then_some(Outcome::Failed)
         .or_else(|| args.waiting.then_some(Outcome::Waiting));
     change.run(environment, streams).await
@@ -105,6 +111,7 @@ struct Change<'a> {
     subscriber: Option<String>,
     /// The Destination that gets dead letters in place of their own.
     to: Option<&'a str>,
+    ignores_when: bool,
     plan: Plan,
     /// Number of changed deliveries, by the sender's id if the user has named the event, and by Destination.
     changed: BTreeMap<(Option<String>, String), usize>,
@@ -123,6 +130,7 @@ impl<'a> Change<'a> {
             only: None,
             subscriber: None,
             to: None,
+            ignores_when: false,
             plan: Plan::default(),
             changed: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -329,10 +337,13 @@ impl<'a> Change<'a> {
             Verb::Resend if may_be_new => {
                 "A webhook-id depends on the Destination's name, so the service won't recognize an event that it has got under another name."
             }
+            Verb::Retry if states.contains_key(WITHHELD) => {
+                "Each keeps its webhook-id. A withheld one is sent only if `when` is true for it now."
+            }
             Verb::Retry | Verb::Resend => "Each keeps its webhook-id.",
             Verb::Cancel => "Each becomes a dead letter. A request under way may still arrive.",
             Verb::CancelFailed => {
-                "Each counts as seen and not needed, and stays a dead letter that you can retry."
+                "Each counts as seen and not needed, and stays for up to 7 days, in which `retry --cancelled` sends it."
             }
         }
     }
@@ -426,11 +437,12 @@ impl<'a> Change<'a> {
         report: &mut Report,
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
-        let mut gone = 0;
+        let mut left_out = BTreeMap::new();
         while let Some(first) = ids.chunks(MAX_IDS).next() {
             let request = ChangeRequest {
                 ids: first.to_vec(),
                 to: self.to.map(str::to_owned),
+                ignores_when: self.ignores_when,
             };
             let result = client.change(self.verb.name(), &request).await;
             let Some(answer) = report.answer((batch.journal, client), result, streams)? else {
@@ -441,14 +453,17 @@ impl<'a> Change<'a> {
             for result in answer.results {
                 match result {
                     ChangeResult::Done => self.count_changed(batch, 1),
-                    ChangeResult::Gone => gone += 1,
+                    ChangeResult::Gone => *left_out.entry(LeftOut::Changed).or_default() += 1,
+                    ChangeResult::NotSelected => {
+                        *left_out.entry(LeftOut::NotSelected).or_default() += 1;
+                    }
                     ChangeResult::Refused(why) => self.count_refused(batch, why),
                 }
             }
         }
-        if gone > 0 {
-            *self.plan.left_out.entry(LeftOut::Changed).or_default() += gone;
-            note_left_out(LeftOut::Changed, gone, streams)?;
+        for (why, count) in left_out {
+            *self.plan.left_out.entry(why).or_default() += count;
+            note_left_out(why, count, streams)?;
         }
         Ok(())
     }

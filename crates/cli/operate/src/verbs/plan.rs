@@ -17,6 +17,9 @@ use ops::{
     undelivered::senders_id,
 };
 
+/// State of a dead letter on which its entry's `when` has given no answer.
+pub(super) const WITHHELD: &str = "withheld";
+
 /// Deliveries that one kind of request to one journal changes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Batch {
@@ -47,6 +50,7 @@ pub(super) enum LeftOut {
     TargetHasIt,
     Owed,
     Cancelled,
+    NotSelected,
 }
 
 impl LeftOut {
@@ -66,8 +70,11 @@ impl LeftOut {
             Self::Skipped => {
                 "skipped, so never queued for the Destination. `zen-fabric resend --skipped` sends such events"
             }
-            Self::Cancelled => "already cancelled",
-            Self::WhenFalse => "the entry's `when` is still false",
+            Self::Cancelled => {
+                "already cancelled. Only `zen-fabric retry ID` and `retry --cancelled` send a cancelled event"
+            }
+            Self::NotSelected => "`when` is false now, so not sent, and cancelled",
+            Self::WhenFalse => "the entry's `when` is still false, or fails",
             Self::NotResendable => {
                 "the Ingestor has no keepFor, or no longer names the Destination"
             }
@@ -115,6 +122,8 @@ pub(super) struct Plan {
     pub(super) redirected: BTreeMap<EventIdentity, String>,
     /// The outcomes that flags have chosen. Empty: those that the verb is for.
     pub(super) only: Vec<Outcome>,
+    /// True if a retry is for cancelled events, instead of the others.
+    pub(super) only_cancelled: bool,
     pub(super) left_out: BTreeMap<LeftOut, usize>,
     /// The ids of chosen deliveries whose retry a gateway will refuse, each with the cause.
     pub(super) on_hold: HashMap<String, String>,
@@ -197,7 +206,8 @@ impl Plan {
                 delivery.to_mut().id = None;
             }
             let delivery = &*delivery;
-            let refusal = refusal(verb, delivery, id.is_some()).filter(|_| !is_copied);
+            let refusal =
+                refusal(verb, delivery, id.is_some() || self.only_cancelled).filter(|_| !is_copied);
             let is_sent = verb != Verb::CancelFailed;
             let refusal = refusal.or_else(|| is_sent.then(|| self.claim_webhook_id(delivery))?);
             let refusal = refusal.or_else(|| self.claim_copy(journal, event, delivery));
@@ -258,6 +268,7 @@ impl Plan {
         }
         let is_forwarded = delivery.destination != OBSERVATIONS;
         let is_meant = match verb {
+            Verb::Retry if self.only_cancelled => is_cancelled(delivery),
             Verb::Retry => is_forwarded || delivery.id.is_some(),
             Verb::Resend => is_forwarded || self.is_resendable(event, delivery),
             Verb::Cancel => is_forwarded,
@@ -330,10 +341,17 @@ fn state_of(delivery: &Delivery) -> &'static str {
     if is_cancelled(delivery) {
         return "cancelled";
     }
+    let withheld = [
+        DestinationReason::WhenFailed,
+        DestinationReason::WhenInvalid,
+    ];
+    if withheld.into_iter().any(|it| has_reason(delivery, it)) {
+        return WITHHELD;
+    }
     delivery.outcome.as_str()
 }
 
-/// Returns why a verb leaves a delivery as it is. `is_named` says that the user has given the event's id.
+/// Returns why a verb leaves a delivery as it is. `is_named` says that the user has asked for this very kind, as by its id.
 fn refusal(verb: Verb, delivery: &Delivery, is_named: bool) -> Option<LeftOut> {
     match (verb, delivery.outcome) {
         // Cancelled, it would lose the reason that keeps a filter of `retry` from sending it.
@@ -341,6 +359,9 @@ fn refusal(verb: Verb, delivery: &Delivery, is_named: bool) -> Option<LeftOut> {
             Some(LeftOut::Expired)
         }
         (Verb::CancelFailed, _) => is_cancelled(delivery).then_some(LeftOut::Cancelled),
+        (Verb::Retry, Outcome::Failed) if is_cancelled(delivery) => {
+            (!is_named).then_some(LeftOut::Cancelled)
+        }
         (Verb::Retry, Outcome::Failed) => {
             let is_expired = has_reason(delivery, DestinationReason::Expired);
             (is_expired && !is_named).then_some(LeftOut::Expired)
@@ -409,6 +430,27 @@ mod tests {
             let names: Vec<_> = plan.batches.keys().map(|it| &*it.destination).collect();
             assert_eq!(names.join(" "), expected, "{verb:?} {id:?}");
             assert_eq!(plan.left_out.get(&LeftOut::Expired), expired);
+        }
+    }
+
+    #[test]
+    fn a_cancelled_event_is_retried_only_by_its_id_or_its_flag() {
+        let event = event(json!([
+            { "destination": "failed", "outcome": "failed", "id": "0000000a/2/0" },
+            { "destination": "cancelled", "outcome": "failed", "id": "0000000a/3/0", "reason": "Skipped" },
+        ]));
+        for (only_cancelled, id, expected) in [
+            (false, None, "failed"),
+            (true, None, "cancelled"),
+            (false, Some("evt_1"), "cancelled failed"),
+        ] {
+            let mut plan = Plan {
+                only_cancelled,
+                ..plan()
+            };
+            assert!(plan.add(Verb::Retry, 0, &event, id));
+            let names: Vec<_> = plan.batches.keys().map(|it| &*it.destination).collect();
+            assert_eq!(names.join(" "), expected);
         }
     }
 

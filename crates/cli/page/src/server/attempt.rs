@@ -160,6 +160,7 @@ impl PageServer {
         let dead_letters: Vec<_> = dead_letters
             // No mapping helps a copy for a Destination.
             .filter(|letter| letter.ingestor.split_forward_queue().is_none())
+            .filter(|letter| *letter.letter.reason != *base::letter_kind::CANCELLED)
             .filter(|letter| self.ingestor_name(&letter.ingestor) == ingestor)
             .collect();
         let mut recent = self.recent.newest(ingestor, usize::MAX);

@@ -9,7 +9,7 @@ use super::{
 };
 use ops::{
     admin::{
-        events::ErrorResponse,
+        events::{ErrorResponse, NotSelected, ReplayOptions},
         wire::{BatchReplay, LetterName},
     },
     audit::{Access, Refs},
@@ -56,8 +56,13 @@ impl Call {
             // Its `ids` are ignored: only the path selects.
             let request: BatchReplay = self.json()?;
             Access::before_change(&self.scope.user, self.route.name()).log(&refs);
-            let replaying = events.replay(&letter, request.to.as_deref(), request.force);
-            let replayed = replaying.await?;
+            let options = ReplayOptions {
+                to: request.to.as_deref(),
+                force: request.force,
+                ignores_when: false,
+            };
+            let replayed = events.replay(&letter, options).await?;
+            let replayed = replayed.ok_or(NotSelected::False)?;
             if let Some(history) = &server.parts.history {
                 history.note_retry(&self.scope, &letter.event);
             }

@@ -48,6 +48,7 @@ impl Call {
         let mut answer = LiveAnswer::default();
         for record in &reading.events {
             let kept = KeptEvent {
+                withheld: Vec::new(),
                 id: record.id,
                 event: record.event.clone(),
                 destinations: Vec::new(),

@@ -36,7 +36,7 @@ export const cancelButton = (gateway, { id, destination, outcome }, what) => {
   const cancel = async () => {
     const [result] = (await call(gateway, 'cancel', { body: { ids: [id] } })).results;
     if (result === 'done') return [];
-    throw new Error(result === 'gone' ? 'It was sent or removed meanwhile.' : result.refused);
+    throw new Error(typeof result === 'string' ? 'It was sent or removed meanwhile.' : result.refused);
   };
   const question = {
     title: `Cancel this delivery to ${withHost(destination)}?`,

@@ -21,7 +21,7 @@ const MAX_REMARKS = 5;
 /** Reason of a dead letter whose `expireAfter` has passed. Only a retry of that one event sends it. */
 const EXPIRED = 'Expired';
 
-/** Reason of a dead letter that `zen-fabric cancel` has made. */
+/** Reason of a dead letter that `zen-fabric cancel` has made. It too is only retried by itself. */
 const CANCELLED = 'Skipped';
 
 const retryAllButton = the('retry-all', HTMLButtonElement);
@@ -71,7 +71,8 @@ const retryAt = async (gateway, ids, tally, goOn = () => true) => {
     for (let start = 0; start < ids.length && goOn();) {
       const { results, warnings } = await call(gateway, 'retry', { body: { ids: ids.slice(start, start + MAX_IDS) } });
       for (const result of results) {
-        if (typeof result === 'string') tally[result] += 1;
+        if (result === 'notSelected') tally.remarks.add('Not sent, and cancelled: those for which `when` is false.');
+        else if (typeof result === 'string') tally[result] += 1;
         else tally.remarks.add(`Not retried: ${result.refused}.`);
       }
       for (const warning of warnings) tally.remarks.add(`Warning: ${warning}.`);
@@ -129,7 +130,7 @@ const listedOutcomes = () => {
  * @param {(found: number) => boolean} goOn
  */
 const findTargets = async goOn => {
-  const found = { targets: /** @type {Target[]} */ ([]), expired: 0, delivered: 0, failures: 0, remarks: new Set() };
+  const found = { targets: /** @type {Target[]} */ ([]), expired: 0, cancelled: 0, delivered: 0, failures: 0, remarks: new Set() };
   const requests = listedOutcomes().map(undeliveredRequest);
   // A sender's repeat at another gateway has the same webhook-id, and one of their dead letters is enough.
   const webhookIds = new Set();
@@ -144,9 +145,11 @@ const findTargets = async goOn => {
           if (outcome === 'sent') continue;
           const key = webhookId && `${destination} ${webhookId}`;
           if (key && outcome === 'failed' && webhookIds.has(key)) continue;
-          if (reason !== EXPIRED) webhookIds.add(key);
-          if (reason === EXPIRED) found.expired += 1;
-          else found.targets.push({ gateway, id, destination, state: reason === CANCELLED ? 'cancelled' : outcome });
+          found.expired += Number(reason === EXPIRED);
+          found.cancelled += Number(reason === CANCELLED);
+          if (reason === EXPIRED || reason === CANCELLED) continue;
+          webhookIds.add(key);
+          found.targets.push({ gateway, id, destination, state: outcome });
         }
         found.failures += failures;
         if (!goOn(found.targets.length)) return;
@@ -208,10 +211,11 @@ const confirmRetryAll = async () => {
   // A filter that is typed but not yet searched for counts too.
   search();
   const goOn = showProgress('Counting the events…');
-  const { targets, expired, delivered, failures, remarks } = await findTargets(goOn);
+  const { targets, expired, cancelled, delivered, failures, remarks } = await findTargets(goOn);
   if (!goOn(targets.length)) return;
   const omissions = [
     expired > 0 && remark(`Skipped: ${count(expired, 'expired event')}, which you can only retry one by one.`),
+    cancelled > 0 && remark(`Skipped: ${count(cancelled, 'cancelled event')}, which you can only retry one by one.`),
     delivered > 0 && remark(`Skipped: ${count(delivered, 'event')} that arrived after all.`),
     failures > 0 && remark(`Skipped: ${count(failures, 'event')} on which the expression fails.`),
     ...[...remarks].map(text => styled('p', 'red', text)),

@@ -236,7 +236,7 @@ export interface Undelivered {
 }
 
 export interface Retried {
-  results: ('done' | 'gone' | { refused: string })[];
+  results: ('done' | 'gone' | 'notSelected' | { refused: string })[];
   warnings: string[];
 }
 

@@ -180,6 +180,7 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
         is_ordered: false,
         sharing_fault: None,
         is_awaited: false,
+        may_repeat: false,
         reply: None,
         queued: queue.queued,
         sent: queue.sent,
@@ -241,6 +242,9 @@ fn parse_journal_usage(state: &pb::Facts) -> JournalUsage {
     usage.is_share_half_full = state.share_half_full;
     usage.evicted_dead_letters = state.evicted_dead_letters;
     usage.forgets_ids = state.forgets_ids;
+    usage.inherited_letters = state.inherited_letters;
+    usage.has_overdue_letters = state.has_overdue_letters;
+    usage.letter_share_tenths = state.letter_share_tenths;
     usage.dead_letters = state.dead_letters;
     usage.unhandled_mapping_letters = state.unhandled_mapping_letters;
     usage.last_evicted_at = state.last_evicted_at.map(Millis);
@@ -311,6 +315,9 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
         keys: state.keys.clone(),
         share_full: state.share_full,
         forgets_ids: state.journal_usage.forgets_ids,
+        inherited_letters: state.journal_usage.inherited_letters,
+        has_overdue_letters: state.journal_usage.has_overdue_letters,
+        letter_share_tenths: state.journal_usage.letter_share_tenths,
         share_half_full: state.journal_usage.is_share_half_full,
         evicted_dead_letters: state.journal_usage.evicted_dead_letters,
         dead_letters: state.journal_usage.dead_letters,

@@ -131,6 +131,9 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
         journal_usage.dead_letters = 4;
         journal_usage.unhandled_mapping_letters = Some(1);
         journal_usage.forgets_ids = !serving;
+        journal_usage.inherited_letters = 3;
+        journal_usage.has_overdue_letters = serving;
+        journal_usage.letter_share_tenths = 7;
         journal_usage.last_evicted_at = generation.map(Millis);
         IngestorState {
             subscription: Default::default(),
@@ -219,6 +222,7 @@ fn forward_states(is_filled: bool) -> Vec<journal::facts::ForwardState> {
         drops_oldest: false,
         is_ordered: false,
         is_awaited: false,
+        may_repeat: false,
         reply: None,
         backlog: 1,
         host: Some("a.test".into()),

@@ -4,7 +4,6 @@ use api::{
     decision::{Identity, QueueEntry},
     ingestor::Forward,
 };
-use base::planted;
 use decide::{forward::CompiledQueue, pipeline::CompileError};
 use journal::facts::Refusal;
 
@@ -31,19 +30,21 @@ impl InvalidEntry {
         let Some(used) = in_force.iter().find(|it| it.destination() == name) else {
             return error.clone();
         };
-        let used = &used.spec().forward;
-        let lacks_when = written.when.is_some() && used.when.is_none();
+        let (withholds, used) = (used.has_invalid_when(), &used.spec().forward);
         let lacks_key = written.key.is_some() && used.key.is_none();
         let order = if self.is_ordered {
             ", which can break their order"
         } else {
             ""
         };
-        match (lacks_when, lacks_key) {
-            (false, false) => format!("{error}, so the last valid version of {name} still applies"),
-            (true, false) => format!("{error}, so {name} gets every event"),
-            (false, true) => format!("{error}, so {name} gets events without a key{order}"),
-            (true, true) => format!("{error}, so {name} gets all events, without a key{order}"),
+        if withholds {
+            format!(
+                "{error}, so {name} gets no events. They become dead letters: correct it, and run `zen-fabric retry --failed`"
+            )
+        } else if lacks_key {
+            format!("{error}, so {name} gets events without a key{order}")
+        } else {
+            format!("{error}, so the last valid version of {name} still applies")
         }
     }
 }
@@ -54,8 +55,7 @@ pub(crate) fn refusal_of(entries: &[InvalidEntry], in_force: &[CompiledQueue]) -
     (!messages.is_empty()).then(|| Refusal::Expression(messages.join("; ")))
 }
 
-/// Returns the form in which an entry is used, and the error of an expression that doesn't compile. Such an entry
-/// keeps its last valid form. Without one it loses only the invalid expressions, so that a typo loses no event.
+/// Returns the form in which an entry is used, and the error of an expression that doesn't compile.
 pub(super) fn form_in_force(
     ingestor: &Identity,
     entry: &Forward,
@@ -63,52 +63,50 @@ pub(super) fn form_in_force(
 ) -> (Option<CompiledQueue>, Option<CompileError>) {
     let wanted = QueueEntry::from(entry);
     // The namespace's UID changes if the gateway saw a new Ingestor before its new Namespace.
-    if stored.is_some_and(|it| it.spec().forward == wanted && it.spec().ingestor == *ingestor) {
+    let is_current =
+        |it: &CompiledQueue| it.spec().forward == wanted && it.spec().ingestor == *ingestor;
+    if stored.is_some_and(|it| is_current(it) && !it.has_invalid_when()) {
         return (stored.cloned(), None);
     }
     match CompiledQueue::new(ingestor.clone(), wanted.clone()) {
         Ok(queue) => (Some(queue), None),
-        Err(error) => {
-            let last_valid = stored.map(|it| with_valid_key(it, &wanted));
-            (
-                last_valid.or_else(|| valid_part(ingestor, wanted)),
-                Some(error),
-            )
-        }
+        Err(error) => (
+            usable_form(ingestor, &wanted, stored.as_slice()),
+            Some(error),
+        ),
     }
 }
 
-/// Gives a form without a key the written one, if that compiles. An earlier typo may have cost the form its key.
-pub(crate) fn with_valid_key(form: &CompiledQueue, written: &QueueEntry) -> CompiledQueue {
-    let mut entry = form.spec().forward.clone();
-    if entry.key.is_some() || planted!(InvalidEntryLosesKey) {
-        return form.clone();
-    }
-    entry.key.clone_from(&written.key);
-    CompiledQueue::new(form.spec().ingestor.clone(), entry).unwrap_or_else(|_| form.clone())
-}
-
-fn valid_part(ingestor: &Identity, entry: QueueEntry) -> Option<CompiledQueue> {
-    let QueueEntry {
-        destination,
-        when,
-        key,
-    } = entry;
-    let compile = |when, key| {
-        let destination = destination.clone();
-        CompiledQueue::new(
-            ingestor.clone(),
-            QueueEntry {
-                destination,
-                when,
-                key,
-            },
-        )
-        .ok()
+/// Returns the form of an entry that doesn't compile. `earlier` has the forms that journals have stored, the best first.
+///
+/// An invalid `when` gives way to its last valid version. Without one, every event is withheld: an entry that had no
+/// `when` must not go on sending all. An entry keeps its key, or else takes the written one if that compiles.
+pub(crate) fn usable_form(
+    ingestor: &Identity,
+    written: &QueueEntry,
+    earlier: &[&CompiledQueue],
+) -> Option<CompiledQueue> {
+    let compile = |when: Option<&String>, key: Option<&String>| {
+        let entry = QueueEntry {
+            destination: written.destination.clone(),
+            when: when.cloned(),
+            key: key.cloned(),
+        };
+        CompiledQueue::with_any_when(ingestor.clone(), entry).ok()
     };
-    let when = when.filter(|it| compile(Some(it.clone()), None).is_some());
-    let key = key.filter(|it| compile(None, Some(it.clone())).is_some());
-    compile(when, key.filter(|_| !planted!(InvalidEntryLosesKey)))
+    let mut when = written.when.as_ref();
+    if compile(when, None)?.has_invalid_when() {
+        let mut valid = earlier.iter().filter(|it| !it.has_invalid_when());
+        when = valid
+            .find_map(|it| it.spec().forward.when.as_ref())
+            .or(when);
+    }
+    let mut keys = earlier
+        .iter()
+        .map(|it| &it.spec().forward.key)
+        .chain([&written.key]);
+    let key = keys.find_map(Option::as_ref);
+    compile(when, key).or_else(|| compile(when, None))
 }
 
 #[cfg(test)]
@@ -117,23 +115,45 @@ mod tests {
 
     use super::*;
 
-    #[test]
-    fn a_mended_key_applies_although_when_has_a_typo_by_then() {
-        let ingestor = Identity {
+    fn ingestor() -> Identity {
+        Identity {
             uid: "1".into(),
             namespace: "shop".into(),
             namespace_uid: "2".into(),
             name: "orders".into(),
-        };
+        }
+    }
+
+    #[test]
+    fn a_mended_key_applies_although_when_has_a_typo_by_then() {
         let edit = |stored, when: &str, key: &str| {
             let entry = json!({ "name": "billing", "when": when, "key": key });
             let entry = serde_json::from_value(entry).unwrap();
-            form_in_force(&ingestor, &entry, stored).0.unwrap()
+            form_in_force(&ingestor(), &entry, stored).0.unwrap()
         };
         let first = edit(None, "body.paid", "body.(");
         assert_eq!(first.spec().forward.key, None);
         let second = edit(Some(&first), "body.(", "body.id");
         assert_eq!(second.spec().forward.key.as_deref(), Some("body.id"));
         assert_eq!(second.spec().forward.when.as_deref(), Some("body.paid"));
+    }
+
+    #[test]
+    fn no_typo_lets_an_event_pass_that_no_valid_when_selects() {
+        let edit = |stored, entry: serde_json::Value| {
+            let entry = serde_json::from_value(entry).unwrap();
+            let (form, error) = form_in_force(&ingestor(), &entry, stored);
+            (form.unwrap(), error.is_some())
+        };
+        let typo = json!({ "name": "billing", "when": "body.id = 1" });
+        let (unfiltered, _) = edit(None, json!({ "name": "billing" }));
+        let (withholding, _) = edit(None, typo.clone());
+        for stored in [None, Some(&unfiltered), Some(&withholding)] {
+            let (form, is_reported) = edit(stored, typo.clone());
+            assert!(form.has_invalid_when() && is_reported);
+        }
+        let narrowed = json!({ "name": "billing", "when": "body.id == 1", "key": "body.(" });
+        let (form, _) = edit(Some(&unfiltered), narrowed);
+        assert_eq!(form.spec().forward.when.as_deref(), Some("body.id == 1"));
     }
 }

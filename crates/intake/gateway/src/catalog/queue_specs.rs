@@ -23,7 +23,7 @@ use journal::{
 
 #[derive(Debug, Default)]
 pub(super) struct QueueSpecs {
-    /// Specs that the journal has, by the Destination's name. Each is the last form of its entry that compiled.
+    /// Specs that the journal has, by the Destination's name. An entry that doesn't compile has its usable form.
     stored: BTreeMap<String, CompiledQueue>,
     being_written: Option<CompiledQueue>,
     /// False if the gateway has no history. `output.keepFor` then makes no queue.

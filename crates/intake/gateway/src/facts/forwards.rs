@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Ordering,
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, HashMap, HashSet},
     num::NonZeroUsize,
     time::{Duration, Instant},
 };
@@ -37,6 +37,8 @@ pub(super) struct ForwardFacts {
     why_unseen: Option<String>,
     /// The Ingestors whose entries may have another state or policy.
     pub(super) changed_entries: Changes<IngestorUid>,
+    /// Deleted Ingestors with dead letters, whose namespace is gone too.
+    abandoned: HashSet<IngestorUid>,
     by_ingestor: HashMap<IngestorUid, Vec<ForwardState>>,
     orphans_by_destination: HashMap<DestinationUid, Vec<ForwardState>>,
     problems_by_queue: HashMap<QueueId, (Instant, ForwardProblem)>,
@@ -90,6 +92,23 @@ impl StatusTable {
         let forwards = &mut self.state.write().forwards;
         (forwards.are_ingestors_listed, forwards.unseen) = (true, unseen);
         forwards.changed_entries.note_all();
+    }
+
+    pub(crate) fn is_deleted(&self, ingestor: &IngestorUid) -> bool {
+        let state = self.state.read();
+        !state.by_ingestor.contains_key(ingestor) && !state.forwards.is_awaited(ingestor)
+    }
+
+    pub(crate) fn ingestor_uids(&self) -> Vec<IngestorUid> {
+        self.state.read().by_ingestor.keys().cloned().collect()
+    }
+
+    pub(crate) fn set_abandoned(&self, ingestors: HashSet<IngestorUid>) {
+        self.state.write().forwards.abandoned = ingestors;
+    }
+
+    pub(crate) fn is_abandoned(&self, ingestor: &IngestorUid) -> bool {
+        self.state.read().forwards.abandoned.contains(ingestor)
     }
 
     pub(crate) fn unseen(&self) -> BTreeMap<IngestorUid, Identity> {
@@ -192,6 +211,7 @@ impl IngestorTable for StatusTable {
                 dropping_entries: NonZeroUsize::new(dropping).filter(|_| entry.drops_oldest),
                 is_awaited: entry.is_awaited,
                 sharing_fault: entry.sharing_fault,
+                is_namespace_gone: false,
                 order: if entry.is_ordered {
                     EntryOrder::Ordered
                 } else {
@@ -207,6 +227,7 @@ impl IngestorTable for StatusTable {
         };
         policy.unwrap_or_else(|| EntryPolicy {
             order,
+            is_namespace_gone: owner.is_some_and(|it| state.forwards.abandoned.contains(&it)),
             ..EntryPolicy::default()
         })
     }

@@ -33,8 +33,12 @@ pub(super) struct AwaitedCopy {
 impl AwaitedCopy {
     /// Gives a key to the one of an event's copies that is for `destination`. `None`: it gets no copy.
     pub(super) fn mark(group: &mut Group, destination: &str) -> Option<Self> {
+        let queue = group.event.ingestor.forward_queue(destination);
+        // The sender is answered as if `when` were false. A 503 would make some providers disable the hook.
+        if group.letter_for(&queue).is_some() {
+            return None;
+        }
         let Group { copies, event, .. } = group;
-        let queue = event.ingestor.forward_queue(destination);
         let mut backwards = copies.iter_mut().rev().zip(1..);
         let (copy, distance) = backwards.find(|(copy, _)| copy.ingestor == queue)?;
         copy.key = Some(event.key.unwrap_or_else(unique_key));

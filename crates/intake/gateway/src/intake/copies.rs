@@ -19,8 +19,8 @@ use endpoint::routes::{Route, Spec};
 use journal::{Appending, facts::ForwardProblem};
 use outbound::forward::IngestorTable as _;
 
-/// Time for which a sender waits until a new queue has read its Destination. Then the event is queued, as it is when
-/// `when` fails.
+/// Time for which a sender waits until a new queue has read its Destination. Then the event is withheld, unless `when`
+/// is true.
 const MAX_READ_WAIT: Duration = Duration::from_secs(3);
 const READ_POLL: Duration = Duration::from_millis(25);
 
@@ -65,7 +65,9 @@ impl OpenJournal {
         };
         timeout(MAX_READ_WAIT, reading).await.ok();
         let in_force = |it: &CompiledQueue| {
-            if self.may_be_filtered_publisher(it) {
+            if is_in_doubt(it) {
+                it.in_doubt()
+            } else if self.may_be_filtered_publisher(it) {
                 it.unfiltered()
             } else {
                 it.clone()
@@ -109,7 +111,8 @@ impl OpenJournal {
             Some(body) => self.appender.append_compressed(&group, body),
             None => self.appender.append(&group),
         };
-        let queues = group.copies.into_iter().map(|copy| copy.ingestor);
+        let queued = group.copies.into_iter().skip(group.withheld.len());
+        let queues = queued.map(|copy| copy.ingestor);
         (storing, queues.collect(), awaited.map(Box::new))
     }
 }

@@ -1,10 +1,6 @@
-//! Stores a verified request in the journal as a new event. A repeated delivery reprocesses the event's dead letters.
+//! Stores a verified request in the journal as a new event.
 
 use std::{net::IpAddr, sync::Arc, time::Instant};
-
-use decide::pipeline::WHOLE;
-use futures::{StreamExt as _, stream};
-use tracing::{info, warn};
 
 use crate::{
     answer::ResponseFormat,
@@ -12,15 +8,10 @@ use crate::{
     intake::{confirm::AwaitedCopy, store::Submission},
     journals::OpenJournal,
 };
-use base::{Group, Key, KeyHash, LetterId, Origin, PackedEvent, RecordId, SpecDigest, planted};
+use base::{Group, Key, KeyHash, PackedEvent, RecordId, planted};
 use endpoint::replay::{self, Changed, Delivery};
-use journal::{AppendError, Appended, CompressedBody, EarlierDelivery, wal::COMMIT_SHARE_BYTES};
-use ops::admin::events::replay_event;
+use journal::{AppendError, Appended, CompressedBody, EarlierDelivery};
 use outbound::forward::{OpenWrite, PendingReply};
-
-/// Maximum number of dead letters that are replayed one by one. Each takes as much room in the journal as the whole
-/// event, so with more the whole event is replayed once.
-const MAX_SINGLE_REPLAYS: usize = 16;
 
 /// A verified request, ready to be stored in the journal as an event.
 #[derive(Clone, Debug)]
@@ -57,7 +48,7 @@ pub(super) struct Delivered {
     pub(super) outcome: StoreOutcome,
     /// True if its id came before with another body.
     pub(super) has_other_body: bool,
-    /// The event's copy for the Destination in `response.after`. `None`: there is none, or its `when` is false.
+    /// The event's copy for the Destination in `response.after`. `None`: there is none, or its `when` isn't true.
     pub(super) awaited_copy: Option<RecordId>,
     /// Set if the sender is to get the response to that copy.
     pub(super) pending_reply: Option<Box<PendingReply>>,
@@ -186,11 +177,9 @@ impl OpenJournal {
             let appended = match stored {
                 Ok(Appended::Accepted(record)) => Ok(StoreOutcome::Stored(record, id)),
                 // This future is boxed, because it is rarely needed and would enlarge the future of every append.
-                Ok(Appended::Replayed(earlier)) => {
-                    Box::pin(store.replay_dead_letters(earlier, replay_by)).await
-                }
+                Ok(Appended::Replayed(earlier)) => Box::pin(store.revive(earlier, replay_by)).await,
                 Err(AppendError::Conflict(earlier)) if is_duplicate_despite_body => {
-                    Box::pin(store.replay_dead_letters(earlier, replay_by)).await
+                    Box::pin(store.revive(earlier, replay_by)).await
                 }
                 Err(error) => Err(error),
             };
@@ -258,57 +247,6 @@ impl OpenJournal {
             awaited_copy,
             pending_reply: None,
         })
-    }
-
-    /// Reprocesses the dead letters of a repeated delivery by the Ingestor's present rules, since senders repeat
-    /// deliveries after a mapping was fixed. `unsettled` lists those not replayed yet. Other items keep their result.
-    /// As many as fit share a commit.
-    async fn replay_dead_letters(
-        &self,
-        earlier: EarlierDelivery,
-        (spec_digest, body_bytes): (SpecDigest, usize),
-    ) -> Result<StoreOutcome, AppendError> {
-        let unreplayed_ids = self.dead_letters.unsettled(earlier.record);
-        // Each replay stores the whole event again. So with many dead letters only the first is replayed, with the item
-        // index `WHOLE`, which stands for all items of the event.
-        let replays_whole_event = unreplayed_ids.len() > MAX_SINGLE_REPLAYS;
-        let count = if replays_whole_event {
-            1
-        } else {
-            unreplayed_ids.len()
-        };
-        let replay = |id| async move {
-            let letter = self.dead_letters.letter(id).await?;
-            let mut event = replay_event(&letter, spec_digest);
-            if replays_whole_event {
-                let letter = LetterId { index: WHOLE, ..id };
-                event.origin = Origin::Replay { letter };
-            }
-            drop(letter);
-            let force = false;
-            Some((id, self.dead_letters.replay(event, force).await))
-        };
-        let at_once = (COMMIT_SHARE_BYTES / body_bytes.max(1)).clamp(1, MAX_SINGLE_REPLAYS);
-        let replays = stream::iter(unreplayed_ids).take(count).map(replay);
-        let results: Vec<_> = replays.buffered(at_once).collect().await;
-        let mut all = results.iter().flatten();
-        let first_record = all.find_map(|(_, result)| result.as_ref().ok().copied());
-        for (id, result) in results.into_iter().flatten() {
-            match result {
-                // The same delivery came twice at once, and the other one has replayed the letter.
-                Ok(_) | Err(AppendError::AlreadyReplayed) => {}
-                Err(error) if first_record.is_none() => return Err(error),
-                Err(error) => warn!(letter = ?id, %error, "a dead letter was not processed again"),
-            }
-        }
-        let Some(record) = first_record else {
-            return Ok(StoreOutcome::Repeated(earlier));
-        };
-        info!(
-            event = ops::audit::ref_of(&earlier.event_id),
-            "a delivery that had ended as a dead letter is processed again"
-        );
-        Ok(StoreOutcome::Stored(record, earlier.event_id))
     }
 }
 

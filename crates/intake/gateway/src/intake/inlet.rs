@@ -70,7 +70,8 @@ impl Inlet for SubscriberInlet {
             let queues = earlier.iter().map(|it| &it.event.ingestor);
             let queues = queues.chain(last.copies.iter().map(|it| &it.ingestor));
             let is_repeat = false;
-            journal.show(*preview, id, is_repeat, queues.cloned().collect());
+            let queued = queues.filter(|queue| last.letter_for(queue).is_none());
+            journal.show(*preview, id, is_repeat, queued.cloned().collect());
         }
     }
 }

@@ -6,7 +6,7 @@ use futures::future::{join, join_all};
 use tokio::sync::watch;
 use tracing::warn;
 
-use crate::catalog::invalid_entry::{InvalidEntry, refusal_of, with_valid_key};
+use crate::catalog::invalid_entry::{InvalidEntry, refusal_of, usable_form};
 use base::{IngestorUid, SpecDigest};
 use decide::forward::{CompiledQueue, StoredPolicy};
 use endpoint::routes::Spec;
@@ -29,8 +29,8 @@ impl ActiveSpecs {
     fn queues_in(&self, journal: &dyn Log) -> Arc<[CompiledQueue]> {
         let form_in_force = |queue: &CompiledQueue| {
             let mut invalid = self.invalid_entries.iter();
-            let is_invalid = invalid.any(|it| it.written.destination == queue.destination());
-            let own = is_invalid.then(|| last_good_form(journal, queue)).flatten();
+            let invalid = invalid.find(|it| it.written.destination == queue.destination());
+            let own = invalid.and_then(|it| last_good_form(journal, it, queue));
             own.unwrap_or_else(|| queue.clone())
         };
         self.spec.forward_queues.iter().map(form_in_force).collect()
@@ -196,9 +196,13 @@ async fn record(
 }
 
 /// The catalog knows an entry's last good form only from the local journal, which may have lost its disk since.
-fn last_good_form(journal: &dyn Log, wanted: &CompiledQueue) -> Option<CompiledQueue> {
+fn last_good_form(
+    journal: &dyn Log,
+    entry: &InvalidEntry,
+    wanted: &CompiledQueue,
+) -> Option<CompiledQueue> {
     let own = CompiledQueue::from_stored(&journal.spec_in_force(&wanted.id)?.text)?;
-    let own = with_valid_key(&own, &wanted.spec().forward);
+    let own = usable_form(&wanted.spec().ingestor, &entry.written, &[&own, wanted])?;
     own.with_policy(StoredPolicy::in_spec(&wanted.text)).ok()
 }
 

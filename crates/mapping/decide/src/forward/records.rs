@@ -6,6 +6,8 @@ use base::{Group, Headers as _, PackedEvent, PackedHeaders, QueueId};
 // Notes are stored as headers with names that no sender can use, so that the journal's encoding serves.
 pub const DESTINATIONS_NOTE: &str = ":destinations";
 pub const REQUEST_ID_NOTE: &str = ":request-id";
+/// Begins like a header of ours, so that 0.7.0, which doesn't know this note, doesn't resend it.
+pub const WITHHELD_NOTE: &str = "zen-:withheld";
 
 /// Most bytes of bodies in one write. The CRD demands that of a webhook, but a subscriber has no `maxBodyBytes`.
 const WRITE_BYTES: usize = 64 << 20;
@@ -22,7 +24,8 @@ pub enum Arrival<'a> {
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct EventRecords {
-    /// The Ingestor's own record, and the copies in the order of their queues, so that of the history is the last.
+    /// The Ingestor's own record, the withheld copies, and the others in the order of their queues, so that of the
+    /// history is the last.
     pub group: Group,
     /// The queues whose expression has failed, each with the message for the status.
     pub errors: Vec<(QueueId, String)>,
@@ -42,14 +45,26 @@ impl EventRecords {
             Arrival::Shared(shared) => (shared.copies(queues, &event), None),
         };
         annotate_packed(&mut copies.events, request_id);
+        let (mut all, letters): (Vec<_>, Vec<_>) = copies.withheld.into_iter().unzip();
+        let withheld = all
+            .iter()
+            .map(|it| it.ingestor.clone())
+            .zip(letters)
+            .collect();
+        if all.is_empty() {
+            all = copies.events;
+        } else {
+            note_withheld(&mut copies.events, &all);
+            all.extend(copies.events);
+        }
         if only_forwards {
             // The record only counts the event and keeps its idempotency key, which needs the real body's digest.
             event.headers = PackedHeaders::default();
             event.query = Box::default();
             event.body = "{}".into();
         }
-        let mut group = Group::new(copies.events, event);
-        group.is_filtered = only_forwards;
+        let mut group = Group::new(all, event);
+        (group.is_filtered, group.withheld) = (only_forwards, withheld);
         Self {
             group,
             errors: copies.errors,
@@ -73,10 +88,26 @@ pub fn annotate_packed(copies: &mut [PackedEvent], request_id: Option<&str>) {
     if kept.ingestor.history_owner().is_none() {
         return;
     }
-    let queues = others.iter().map(|copy| &copy.ingestor);
-    let names = queues.filter_map(|queue| Some(queue.split_forward_queue()?.1));
-    let names = names.collect::<Vec<_>>().join(",");
+    let names = destinations_of(others);
     let request_id = request_id.map(|id| (REQUEST_ID_NOTE, id));
     let notes = [(DESTINATIONS_NOTE, &*names)].into_iter().chain(request_id);
     kept.headers = kept.headers.pairs().chain(notes).collect();
+}
+
+fn note_withheld(copies: &mut [PackedEvent], withheld: &[PackedEvent]) {
+    let kept = copies.last_mut();
+    if let Some(kept) = kept.filter(|it| it.ingestor.history_owner().is_some()) {
+        let names = destinations_of(withheld);
+        kept.headers = kept
+            .headers
+            .pairs()
+            .chain([(WITHHELD_NOTE, &*names)])
+            .collect();
+    }
+}
+
+fn destinations_of(copies: &[PackedEvent]) -> String {
+    let queues = copies.iter().map(|copy| &copy.ingestor);
+    let names = queues.filter_map(|queue| Some(queue.split_forward_queue()?.1));
+    names.collect::<Vec<_>>().join(",")
 }

@@ -175,7 +175,8 @@ impl<'a> SharedEvent<'a> {
         let mut copies = copies_with(queues, event, inputs);
         let run = header(self.copy, RESEND_HEADER);
         let has_other_time = received_at(self.copy) != event.accepted_at;
-        for copy in &mut copies.events {
+        let withheld = copies.withheld.iter_mut().map(|(copy, _)| copy);
+        for copy in copies.events.iter_mut().chain(withheld) {
             if copy.ingestor.history_owner().is_some() {
                 // A history counts only new events.
                 copy.origin = Origin::Request;

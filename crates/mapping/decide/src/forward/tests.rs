@@ -42,7 +42,7 @@ fn copy_of(event: &Event) -> Event {
 }
 
 #[test]
-fn only_false_keeps_an_event_from_a_destination() {
+fn a_failing_when_withholds_the_event_and_is_reported() {
     let slow = "body.list.all(a, body.list.all(b, a + b >= 0))";
     let queues = [
         queue_of("uid", "all", None, None),
@@ -55,14 +55,14 @@ fn only_false_keeps_an_event_from_a_destination() {
     let body = format!(r#"{{"type":"invoice.paid","list":{:?}}}"#, [1; 500]);
     let made = copies(&queues, &event("header/1", &body, &[]));
     let ids: Vec<_> = made.events.iter().map(|copy| &*copy.ingestor.0).collect();
-    assert_eq!(
-        ids,
-        ["uid/all", "uid/yes", "uid/fails", "uid/text", "uid/slow"]
-    );
+    assert_eq!(ids, ["uid/all", "uid/yes"]);
+    let withheld: Vec<_> = made.withheld.iter().map(|it| &*it.0.ingestor.0).collect();
+    assert_eq!(withheld, ["uid/fails", "uid/text", "uid/slow"]);
     let errors: Vec<_> = made.errors.iter().map(|(_, error)| error).collect();
     assert_eq!(errors.len(), 3);
     assert!(
-        errors[0].starts_with("`when` of the Destination fails failed, so the event was forwarded")
+        errors[0]
+            .starts_with("`when` of the Destination fails failed, so it doesn't get the event")
     );
     assert!(errors[1].contains("not true or false"));
     assert!(errors[2].contains("operations"));

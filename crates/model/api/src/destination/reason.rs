@@ -90,6 +90,12 @@ with_names! {
         GatewayMissing,
         /// A dead letter: the event was older than `expireAfter` when its turn came.
         Expired,
+        /// A dead letter: the entry's `when` gave an error, so no request was made.
+        WhenFailed,
+        /// A dead letter: no version of the entry's `when` had compiled, so no request was made.
+        WhenInvalid,
+        /// A dead letter: `subscribers.when` gave an error for a team.
+        SubscribersWhenFailed,
         /// Events wait for a subscriber that has no room for them. Other teams get theirs.
         SubscriberBehind,
         /// Events wait because the service takes them no faster, which is no failure.

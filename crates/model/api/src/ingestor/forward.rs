@@ -64,7 +64,7 @@ pub struct Forward {
         )])
     )]
     pub name: String,
-    /// CEL expression over `body`, `headers` and `query`. Where it is false, the event isn't forwarded. If it fails, the event is forwarded. Default: every event.
+    /// CEL expression over `body`, `headers` and `query`. Only if it is true, the event is forwarded. If it fails, as on a missing field that it reads without `.?`, the event becomes a dead letter. Default: every event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
@@ -106,7 +106,7 @@ impl Forward {
     }
 }
 
-/// Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + lost + backlog.
+/// Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + lost + backlog. A dead letter that was deleted unhandled counts in both deadLettered and dropped.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ForwardStatus {
@@ -125,7 +125,7 @@ pub struct ForwardStatus {
     /// Events that were lost to disk damage; normally 0.
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub damaged: i64,
-    /// Events that `whenFull: DropOldest` or `zen-fabric events discard` has removed while they waited.
+    /// Events that `whenFull: DropOldest` or `zen-fabric events discard` has removed while they waited, and dead letters that were deleted unhandled.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub dropped: i64,

@@ -11,11 +11,15 @@ pub const BACKLOG_GROWING: &str = "BacklogGrowing";
 /// Reason of the condition `Degraded` while `status.evictedDeadLetters` is recent.
 pub const DEAD_LETTERS_EVICTED: &str = "DeadLettersEvicted";
 
+/// Reason of the condition `Degraded` while an unhandled dead letter is a week old, or failed events take half of the
+/// Ingestor's share of a journal.
+pub const DEAD_LETTERS_OVERDUE: &str = "DeadLettersOverdue";
+
 /// Reason of the condition `Degraded` while a gateway forgets ids of deliveries before their window ends.
 #[doc(hidden)]
 pub const IDS_FORGOTTEN: &str = "IdsForgotten";
 
-/// Dead letters that gateways have deleted for lack of room, before anybody replayed them.
+/// Dead letters that gateways have deleted before anybody handled them: for lack of room, or at `--journal-letter-age`.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -38,6 +42,6 @@ pub fn dead_letters_advice(count: i64, namespace: &str, ingestor: &str) -> Strin
         "dead letters wait"
     };
     format!(
-        "{count} {letters}: `zen-fabric retry --failed -n {namespace} --ingestor {ingestor}` sends them again, also cancelled ones, and `cancel` in place of `retry` marks them as not needed"
+        "{count} {letters}: `zen-fabric retry --failed -n {namespace} --ingestor {ingestor}` sends them again, and `cancel` in place of `retry` marks them as not needed"
     )
 }

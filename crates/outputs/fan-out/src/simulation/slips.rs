@@ -83,19 +83,33 @@ fn rules_that_deny_everybody_hold_all_events_beyond_the_hour() {
 }
 
 #[test]
-fn a_when_that_fails_for_all_drops_nothing_until_dead_letters_would_expire() {
-    tell(&[&DropsWhatNobodyGot, &GivenUpStaysQueued], async |site| {
+fn a_when_that_fails_for_all_refuses_no_sender_and_loses_nothing_to_time() {
+    tell(&[], async |site| {
         site.edit(|it| it.when = "body.typo").await;
+        site.send(64, LARGE).await;
+        require!(site.refused == 0 && site.reason_of("a") == "EventsDropped");
+        let dropped = site.dropped.len();
+        site.skip(Duration::from_hours(30 * 24)).await;
+        site.rest().await;
+        require!(site.dropped.len() == dropped && site.letters().await.len() == 5);
+        site.check_ledger().await
+    });
+}
+
+#[test]
+fn while_all_teams_are_away_nothing_is_dropped_until_dead_letters_would_expire() {
+    tell(&[&DropsWhatNobodyGot, &GivenUpStaysQueued], async |site| {
+        site.prune("a").await;
+        site.prune("b").await;
         site.send(40, LARGE).await;
         require!(site.refused > 0 && site.dropped.is_empty());
-        require!(site.gateway.board.given_up_events() == 31);
         site.skip(Duration::from_hours(8 * 24)).await;
         // No team gets anything meanwhile, which would prolong a rest.
         for _ in 0..4 {
             site.rest().await;
         }
         require!(site.waiting_in(&publisher().id).await.is_empty());
-        require!(site.reason_of("a") == "EventsDropped");
+        require!(!site.dropped.is_empty());
         Ok(())
     });
 }

@@ -69,7 +69,7 @@ impl Judged {
             return problem(DestinationReason::Unreadable.as_str(), &message);
         }
         if let Some(failure) = &self.judgement.failure {
-            return problem(DestinationReason::ExpressionErrors.as_str(), failure);
+            return problem(DestinationReason::SubscribersWhenFailed.as_str(), failure);
         }
         let message = format!(
             "the event is given up for {}: deleted, disabled, or no longer allowed to get it. A retry reaches no other team",
@@ -204,15 +204,19 @@ impl Worker<'_> {
             .lacks_room_for_letter(queue, position, &longest)
     }
 
-    /// Returns whether a dead letter from this time would be gone by now.
+    /// Returns whether a dead letter from this time would be gone by now. That of a failing `when` never is.
     pub(super) fn has_expired(&self, accepted_at: Millis) -> bool {
-        self.fan_out.clock.now().since(accepted_at) > self.fan_out.log.letter_age()
+        self.fan_out.clock.now().since(accepted_at) > self.fan_out.log.handled_letter_age()
+            && self.reporter.when_failure.is_none()
             && !planted!(GivenUpStaysQueued)
     }
 
-    /// Dropping spares other teams the senders' 429. While no team gets events, it would only lose them.
+    /// Dropping spares other teams the senders' 429. While no team gets events, it would only lose them. But a failing
+    /// `when` must never refuse a sender, who may not retry, and whose next event it may select.
     pub(super) fn may_drop(&self, position: Position) -> bool {
-        Some(position) <= self.served_up_to || planted!(DropsWhatNobodyGot)
+        Some(position) <= self.served_up_to
+            || self.reporter.when_failure.is_some()
+            || planted!(DropsWhatNobodyGot)
     }
 
     async fn drop_events(&mut self, dropped: &[Judged], feeds: &Feeds) -> Result<(), TurnError> {

@@ -19,7 +19,7 @@ use base::{Letter, Position, QueueId, RecordId};
 use journal::{DeadLetter, SubscriptionError};
 use ops::{
     admin::{
-        events::ErrorResponse,
+        events::{ErrorResponse, ReplayOptions},
         wire::{LetterName, parse_record_id},
     },
     audit::Access,
@@ -32,7 +32,7 @@ const LETTER_GROUP: usize = 128;
 
 const ARRIVED: &str = "it was delivered after all. A resend delivers it again";
 
-const NO_ROOM: &str = "the namespace's quota for dead letters is full: retry some, or ask an administrator to run `zen-fabric events discard --dead-letters-only`";
+const STILL_WAITS: &str = "it is being written: try again";
 
 /// An event that is about to be retried or cancelled, without its body.
 struct WaitingCopy<'q> {
@@ -78,7 +78,12 @@ impl Undelivered<'_> {
             }
             return Ok(answer);
         }
-        Ok(self.replay_letters(letters, request.to.as_deref()).await)
+        let options = ReplayOptions {
+            to: request.to.as_deref(),
+            force: false,
+            ignores_when: request.ignores_when,
+        };
+        Ok(self.replay_letters(letters, options).await)
     }
 
     /// Makes cancelled dead letters of the first waiting events or dead letters of a request.
@@ -220,7 +225,11 @@ impl Undelivered<'_> {
         }
     }
 
-    async fn replay_letters(&self, names: Vec<LetterName>, to: Option<&str>) -> ChangeAnswer {
+    async fn replay_letters(
+        &self,
+        names: Vec<LetterName>,
+        options: ReplayOptions<'_>,
+    ) -> ChangeAnswer {
         let letters = self.read_and_audit_letters(names, "retry").await;
         let events = letters
             .iter()
@@ -232,7 +241,7 @@ impl Undelivered<'_> {
         for letter in letters {
             let has_arrived =
                 letter.is_some() && indexes.next().is_some_and(|it| arrived.contains(&it));
-            replays.push(self.replay(letter, has_arrived, to));
+            replays.push(self.replay(letter, has_arrived, options));
         }
         let mut answer = ChangeAnswer::default();
         for (result, warning) in join_all(replays).await {
@@ -247,7 +256,7 @@ impl Undelivered<'_> {
         &self,
         letter: Option<DeadLetter>,
         has_arrived: bool,
-        to: Option<&str>,
+        options: ReplayOptions<'_>,
     ) -> (ChangeResult, Option<String>) {
         let Some(letter) = letter else {
             return (ChangeResult::Gone, None);
@@ -255,9 +264,9 @@ impl Undelivered<'_> {
         if has_arrived {
             return (ChangeResult::Refused(ARRIVED.to_owned()), None);
         }
-        let force = false;
-        match self.letters.replay(&letter, to, force).await {
-            Ok(replayed) => {
+        match self.letters.replay(&letter, options).await {
+            Ok(None) => (ChangeResult::NotSelected, None),
+            Ok(Some(replayed)) => {
                 self.history.note_retry(self.scope, &letter.event);
                 (ChangeResult::Done, replayed.warning)
             }
@@ -302,7 +311,7 @@ impl Undelivered<'_> {
         };
         queues.give_up(copy.queue, copy.position, letter).await?;
         if self.accepted_at(copy.queue, copy.position).is_some() {
-            return Ok(ChangeResult::Refused(NO_ROOM.to_owned()));
+            return Ok(ChangeResult::Refused(STILL_WAITS.to_owned()));
         }
         // Without a dead letter, it was sent at the same moment.
         if queues.is_replayed(copy.position).is_none() {

@@ -93,6 +93,7 @@ impl Candidate {
             id,
             event,
             destinations: Vec::new(),
+            withheld: Vec::new(),
             request_id: None,
         };
         Self {

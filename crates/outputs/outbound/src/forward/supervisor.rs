@@ -48,6 +48,8 @@ struct SupervisedQueue {
     task: Option<DropGuard>,
     /// Number of events that have left the queue, perhaps without its task.
     removed: u64,
+    /// Number of dead letters that were deleted unhandled, at the last visit.
+    lost_letters: Option<u64>,
     /// The last round at which the queue was empty. A replayed event was accepted long before it was queued.
     empty_at: Millis,
     /// True if the queue was empty at its last visit, and so at all rounds that have left it out since.
@@ -147,6 +149,7 @@ impl Supervisor {
             link: Arc::new(link),
             task: None,
             removed: 0,
+            lost_letters: None,
             empty_at: Millis::default(),
             was_empty: false,
             sharing_fault: None,
@@ -336,6 +339,10 @@ impl SupervisedQueue {
         if std::mem::replace(&mut *link.policy.lock(), policy) != policy {
             link.wakeup.notify_one();
         }
+        let lost = letters.lost();
+        if let Some(earlier) = self.lost_letters.replace(lost).filter(|it| *it < lost) {
+            link.series(&shared.metrics).dropped.inc_by(lost - earlier);
+        }
         let mut health = link.health.lock().clone();
         if health.host.as_deref() == Some(fan_out::RECEIVER_NAME) {
             let board = &shared.gateway.fan_out;
@@ -377,9 +384,7 @@ impl SupervisedQueue {
             level.cancelled_dead_letters +=
                 letters.unreplayed - letters.unhandled - letters.expired;
             // Each removed preview environment would otherwise keep the alert on for days.
-            if letters.unhandled > 0
-                && shared.gateway.ingestors.entry_state(&link.id) != EntryState::IngestorDeleted
-            {
+            if !policy.is_namespace_gone {
                 level.unhandled_dead_letters += letters.unhandled;
             }
             level.oldest = level.oldest.max(wait_after(None));
@@ -426,7 +431,8 @@ fn forward_state(
         sent: tally.observed + tally.deduplicated,
         dead_lettered: tally.dead_lettered,
         damaged: tally.damaged,
-        dropped: tally.filtered,
+        dropped: tally.filtered + letters.lost(),
+        may_repeat: health.may_repeat,
         backlog: tally.backlog,
         discarded_dead_letters: letters.discarded.map_or(0, |it| it.count),
         destination_generation: health.destination_generation,

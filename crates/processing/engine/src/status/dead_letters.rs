@@ -2,8 +2,8 @@
 
 use kube::ResourceExt as _;
 
-use super::{StatusInputs, saturating_i64};
-use api::condition::Reason;
+use super::{StatusInputs, journal_usage::consequence_of_full_share, saturating_i64};
+use api::{condition::Reason, ingestor::DEAD_LETTERS_OVERDUE};
 use controllers::conditions::ConditionState;
 use journal::{
     facts::{ForwardProblem, ForwardState, IngestorState},
@@ -22,6 +22,7 @@ fn of_mapping(facts: &IngestorState) -> Option<u64> {
 pub(super) fn count(inputs: &StatusInputs<'_>) -> Option<i64> {
     let reported = inputs.facts.map(|facts| {
         let forwarded = facts.destinations.iter().map(unhandled);
+        let forwarded = forwarded.chain([facts.journal_usage.inherited_letters]);
         saturating_i64(forwarded.fold(of_mapping(facts).unwrap_or(0), u64::saturating_add))
     });
     let stored = inputs.ingestor.status.as_ref();
@@ -83,6 +84,36 @@ pub(super) fn condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     ))
 }
 
+/// Says what to do about dead letters that take a tenth of the share or more.
+pub(super) fn share_taken(inputs: &StatusInputs<'_>) -> Option<String> {
+    let tenths = inputs.facts?.journal_usage.letter_share_tenths;
+    let advice = condition(inputs).filter(|_| tenths > 0)?.message;
+    let percent = tenths.min(10) * 10;
+    Some(format!(
+        "dead letters take {percent} % of the share. {advice}"
+    ))
+}
+
+/// Returns `Degraded=True` with a reason that fails `check`, once dead letters have been ignored for long.
+pub(super) fn overdue_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
+    let usage = inputs.facts?.journal_usage;
+    let message = if usage.letter_share_tenths >= 5 {
+        let consequence = consequence_of_full_share(inputs);
+        format!(
+            "when its share of a gateway's journal is full, {consequence}, and {}",
+            share_taken(inputs)?
+        )
+    } else if usage.has_overdue_letters {
+        format!(
+            "a dead letter has waited for over 7 days. {}",
+            condition(inputs)?.message
+        )
+    } else {
+        return None;
+    };
+    Some(ConditionState::new(true, DEAD_LETTERS_OVERDUE, message))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -109,6 +140,31 @@ mod tests {
         IngestorState {
             destinations: vec![queue],
             ..IngestorState::default()
+        }
+    }
+
+    #[test]
+    fn ignored_dead_letters_get_louder() {
+        let ingestor = ingestor(&json!({ "output": { "destinations": [{ "name": "billing" }] } }));
+        for (is_overdue, tenths, share_full, reason, part) in [
+            (false, 4, false, "DeadLetters", "2 dead letters wait"),
+            (true, 0, false, "DeadLettersOverdue", "over 7 days"),
+            (false, 5, false, "DeadLettersOverdue", "take 50 %"),
+            (false, 10, true, "BacklogFull", "take 100 %"),
+        ] {
+            let mut loud = IngestorState {
+                share_full,
+                ..gateway(2, None)
+            };
+            loud.journal_usage.has_overdue_letters = is_overdue;
+            loud.journal_usage.letter_share_tenths = tenths;
+            let facts = merge([gateway(0, None), loud]);
+            let status = compute_status(&inputs(&ingestor, facts.as_ref()));
+            let degraded = &status.conditions[2];
+            assert_eq!(degraded.reason, reason);
+            for part in [part, "retry --failed", "`cancel`"] {
+                assert!(degraded.message.contains(part), "{}", degraded.message);
+            }
         }
     }
 

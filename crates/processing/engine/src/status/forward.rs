@@ -99,7 +99,7 @@ pub(super) fn outdated_gateway_condition(inputs: &StatusInputs<'_>) -> Option<Co
     Some(ConditionState::new(false, GATEWAY_OUTDATED, message))
 }
 
-/// Returns `Degraded=True` if an entry with `whenFull: DropOldest` has lately lost events.
+/// Returns `Degraded=True` if an entry has lately lost events: by `whenFull: DropOldest`, or as dead letters.
 pub(super) fn dropped_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let problems = inputs.facts?.destinations.iter();
     let mut problems = problems.filter_map(|state| state.recent_problem.as_ref());

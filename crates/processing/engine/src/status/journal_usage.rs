@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{StatusInputs, saturating_i64, to_timestamp};
+use super::{StatusInputs, dead_letters, saturating_i64, to_timestamp};
 use api::ingestor::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN};
 use base::Millis;
 use controllers::conditions::{ConditionState, parse_time};
@@ -43,7 +43,7 @@ pub(super) fn eviction_condition(inputs: &StatusInputs<'_>) -> Option<ConditionS
     let evicted = evicted(inputs)?;
     eviction_shown_for(Some(&evicted), inputs.now)?;
     let message = format!(
-        "a gateway's room for dead letters was full, and this namespace had the largest part that can be deleted, so its oldest of mappings were deleted, the last at {}. Correct the cause, and replay the others; status.evictedDeadLetters has the number",
+        "dead letters that nobody had handled were deleted, the last at {}: they may give way and had no room, or were older than --journal-letter-age. Correct the cause, and retry the others; status.evictedDeadLetters has the number",
         evicted.last_time
     );
     Some(ConditionState::new(true, DEAD_LETTERS_EVICTED, message))
@@ -68,6 +68,7 @@ pub(super) fn half_full_condition(inputs: &StatusInputs<'_>) -> Option<Condition
     let facts = inputs
         .facts
         .filter(|facts| facts.journal_usage.is_share_half_full)?;
+    let letters = dead_letters::share_taken(inputs).map(|it| format!("; {it}"));
     let longest = facts.destinations.iter().max_by_key(|queue| queue.backlog);
     let most = match longest.filter(|queue| queue.backlog > inputs.tally.backlog) {
         Some(queue) => format!("the Destination {}: see status.destinations", queue.name),
@@ -75,7 +76,8 @@ pub(super) fn half_full_condition(inputs: &StatusInputs<'_>) -> Option<Condition
     };
     let consequence = consequence_of_full_share(inputs);
     let message = format!(
-        "waiting events take half of the Ingestor's share of a gateway's journal, and when it is full, {consequence}. Most wait for {most}"
+        "waiting events take half of the Ingestor's share of a gateway's journal, and when it is full, {consequence}. Most wait for {most}{}",
+        letters.unwrap_or_default()
     );
     Some(ConditionState::new(true, BACKLOG_GROWING, message))
 }

@@ -65,7 +65,7 @@ impl Writer {
             } else {
                 dead_letter(
                     first,
-                    DeadReason::Refused,
+                    DeadReason::NoRoomForFinding,
                     self.quota.explain_lack_of_room(namespace),
                 )
             };

@@ -4,6 +4,7 @@ mod discard;
 mod replay;
 mod scoped;
 mod skip;
+mod withheld;
 
 use std::{collections::BTreeMap, str::FromStr as _, sync::Arc, time::Duration};
 
@@ -18,6 +19,10 @@ use axum::{
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde::{Deserialize, de::DeserializeOwned};
 
+pub use self::{
+    replay::ReplayOptions,
+    withheld::{Judge, NotSelected, event_to_retry},
+};
 use super::{
     token::{self, Token, TokenUser},
     wire,
@@ -75,7 +80,8 @@ pub fn routes(events: Events, token: Token) -> Router {
 /// processed by the version of the Ingestor's spec that has the given digest.
 ///
 /// If the event failed because its sender reused an event id for another payload, it gets a new id. Otherwise its
-/// Observation would have the same name as that of the first payload.
+/// Observation would have the same name as that of the first payload. A withheld copy stays so, and no queue sends it:
+/// [`event_to_retry`] releases it.
 #[must_use]
 pub fn replay_event(dead_letter: &DeadLetter, spec_digest: SpecDigest) -> Event {
     let event = &dead_letter.event;

@@ -283,7 +283,9 @@ impl Object {
             namespace, name, ..
         } = &self.metadata;
         shown
-            .is_none_or(|it| it.reason != DEAD_LETTERS)
+            .is_none_or(|it| {
+                ![DEAD_LETTERS, api::ingestor::DEAD_LETTERS_OVERDUE].contains(&&*it.reason)
+            })
             .then(|| ObjectProblem {
                 level: Level::Warning,
                 kind: kind.to_owned(),

@@ -136,7 +136,7 @@ pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(subject
     assert_eq!(bench.journal().unsettled(nowhere), []);
 }
 
-pub(super) async fn the_oldest_dead_letters_leave(subject: Subject<'_>) {
+pub(super) async fn failed_events_outlast_time_and_the_room_for_others(subject: Subject<'_>) {
     let limits = Limits {
         letter_bytes: 5000,
         ..Limits::default()
@@ -149,14 +149,10 @@ pub(super) async fn the_oldest_dead_letters_leave(subject: Subject<'_>) {
         records.push(append_dead_letter(&bench, &a, &body, &[0]).await);
         subject.clock().advance(DAY);
     }
+    subject.clock().advance(DAY * 30);
+    records.push(append_dead_letter(&bench, &a, "new", &[0]).await);
     let kept = bench.journal().letters(None, 100).await;
-    assert!(!kept.is_empty() && kept.len() < 5, "{}", kept.len());
-    assert_eq!(kept.last().unwrap().id.record, records[7]);
-    let evicted = bench.journal().stats().letters_evicted;
-    assert_eq!(usize::try_from(evicted).unwrap() + kept.len(), 8);
-    assert_eq!(bench.tally(&a).dead_lettered, 8, "they are still counted");
-    subject.clock().advance(DAY * 8);
-    append_dead_letter(&bench, &a, "new", &[0]).await;
-    let kept = bench.journal().letters(None, 100).await;
-    assert_eq!(kept.len(), 1, "a week is over");
+    let kept: Vec<_> = kept.iter().map(|it| it.id.record).collect();
+    assert_eq!(kept, records);
+    assert_eq!(bench.journal().stats().letters_evicted, 0);
 }

@@ -18,6 +18,14 @@ impl State {
             if let Effect::Amended(amendment) = entry.effect {
                 self.apply_amendment(amendment, *location);
             }
+            if let Effect::Withheld {
+                record,
+                kind,
+                failed_at,
+            } = &entry.effect
+            {
+                self.apply_withheld(record, *location, *kind, *failed_at);
+            }
             let Effect::Event(record) = &entry.effect else {
                 continue;
             };
@@ -38,6 +46,28 @@ impl State {
                 self.mark_queue_ready(record.ingestor);
             }
         }
+    }
+
+    fn apply_withheld(
+        &mut self,
+        record: &NewRecord,
+        location: EntryLocation,
+        kind: LetterKind,
+        failed_at: Millis,
+    ) {
+        self.release_reserved_space(record, location.len);
+        let letters = DeadLetters {
+            location,
+            accepted_at: record.accepted_at,
+            failed_at,
+            ingestor: record.ingestor,
+            kind,
+            replay_marks: vec![(0, false)],
+            replay_of: record.origin.replayed_position(),
+        };
+        self.index.count_withheld(record.ingestor, record.origin);
+        self.index.add_dead_letters(record.position, letters);
+        self.index.make_room_among_letters(failed_at);
     }
 
     /// Marks an Ingestor's queue as having a new event, for each core that subscribes to it, or for the gateway.
@@ -125,7 +155,7 @@ impl State {
                             accepted_at,
                             failed_at,
                             ingestor,
-                            kind: LetterKind::of(outcome.letters.first()),
+                            kind: LetterKind::of(&outcome.letters),
                             replay_marks: items.collect(),
                             replay_of,
                         };
@@ -145,10 +175,10 @@ impl State {
                 } => self.apply_claim(subscriber, &holder, epoch, &buckets, reply),
                 Effect::Deletion { ingestor } => self.index.mark_deleted(ingestor, now),
                 Effect::Moved { from, kind } => self.apply_move(kind, from, location),
-                Effect::Event(_) | Effect::Amended(_) => {}
+                Effect::Event(_) | Effect::Withheld { .. } | Effect::Amended(_) => {}
             }
         }
-        self.index.evict_excess_letters(now);
+        self.index.make_room_among_letters(now);
         if self.index.backlog == 0 && engine.options.cache_bytes > 0 {
             self.cache.clear();
         }
@@ -200,8 +230,11 @@ impl State {
                 self.index.move_dead_letters(position, from, to);
             }
             MovedEntry::EmptiedLetters { position } => self.index.empty_dead_letters(position, to),
-            MovedEntry::CancelledLetters { position } => {
-                self.index.cancel_dead_letters(position, to);
+            MovedEntry::CancelledLetters {
+                position,
+                failed_at,
+            } => {
+                self.index.cancel_dead_letters(position, to, failed_at);
             }
             MovedEntry::Spec { digest } => self.index.move_spec(&digest, from, to),
         }

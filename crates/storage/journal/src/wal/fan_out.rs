@@ -153,8 +153,8 @@ impl FanOutLog for WalFanOut {
         self.0.options.share_bytes / 4
     }
 
-    fn letter_age(&self) -> Duration {
-        self.0.options.letter_age
+    fn handled_letter_age(&self) -> Duration {
+        self.0.options.handled_letter_age
     }
 
     fn queues_for(&self, namespace: &str, destination: &str) -> Vec<(QueueId, u64)> {

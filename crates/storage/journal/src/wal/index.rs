@@ -1,7 +1,7 @@
 //! Keeps the journal's index in memory. It follows from the entries alone: recovery applies them as new ones are.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     sync::Arc,
 };
 
@@ -22,6 +22,7 @@ mod id_files;
 pub(super) mod keys;
 pub(super) mod letter_notes;
 mod letter_room;
+mod letter_shelves;
 mod letters;
 mod moves;
 pub(super) mod queue;
@@ -35,7 +36,8 @@ mod tenants;
 use id_files::IdFiles;
 use keys::{IdempotencyKeys, KeySlot, NewKey};
 use letter_notes::LetterNotes;
-use letter_room::LetterRoom;
+use letter_room::LetterLimits;
+use letter_shelves::Shelves;
 use queue::{Queue, QueuedEvent};
 use tally::count_outcome;
 use tenants::Tenants;
@@ -140,10 +142,8 @@ pub(super) struct Index {
     pub(super) tenants: Tenants,
     pub(super) subscribers_by_namespace: FastMap<Arc<str>, Vec<u32>>,
     pub(super) dead_letters: BTreeMap<u64, DeadLetters>,
-    dead_letters_by_age: BTreeSet<(Millis, u64)>,
-    letter_room: LetterRoom,
+    shelves: Shelves,
     pub(super) letter_notes: LetterNotes,
-    pub(super) dead_letter_bytes: u64,
     pub(super) letter_count: u64,
     pub(super) letters_evicted: u64,
     bucket_claims: Vec<Option<(Epoch, Holder)>>,
@@ -152,8 +152,7 @@ pub(super) struct Index {
     pub(super) live_bytes: u64,
     pub(super) backlog: u64,
     pub(super) damaged_events: u64,
-    letter_bytes_limit: u64,
-    letter_age_ms: i64,
+    letter_limits: LetterLimits,
 }
 
 impl Index {
@@ -171,10 +170,8 @@ impl Index {
             tenants: Tenants::default(),
             subscribers_by_namespace: FastMap::default(),
             dead_letters: BTreeMap::new(),
-            dead_letters_by_age: BTreeSet::new(),
-            letter_room: LetterRoom::default(),
+            shelves: Shelves::new(options.min_letter_charge()),
             letter_notes: LetterNotes::default(),
-            dead_letter_bytes: 0,
             letter_count: 0,
             letters_evicted: 0,
             bucket_claims: vec![None; usize::from(BUCKETS)],
@@ -183,8 +180,7 @@ impl Index {
             live_bytes: 0,
             backlog: 0,
             damaged_events: 0,
-            letter_bytes_limit: options.letter_bytes,
-            letter_age_ms: i64::try_from(options.letter_age.as_millis()).unwrap_or(i64::MAX),
+            letter_limits: LetterLimits::of(options),
         }
     }
 
@@ -471,7 +467,8 @@ impl Index {
             }
         }
         self.forget_former_subscribers();
-        self.evict_excess_letters(now);
+        self.expire_letters(now);
+        self.make_room_among_letters(now);
         self.forget_old_letter_notes(now);
         self.drop_unused_specs(now);
     }

@@ -15,7 +15,7 @@ pub struct Options {
     pub segment_bytes: u64,
     /// Maximum size of the journal on disk. An event beyond it is refused with [`Full`](crate::AppendError::Full).
     pub total_bytes: u64,
-    /// Maximum bytes of one Ingestor's unfinished events, beyond which [`ShareFull`](crate::AppendError::ShareFull) is
+    /// Maximum bytes of one Ingestor's unfinished and failed events, beyond which [`ShareFull`](crate::AppendError::ShareFull) is
     /// returned. A quarter of the total, so that one paused Ingestor can't close the others' endpoints.
     pub share_bytes: u64,
     /// Maximum size of an encoded event. 32 MiB: the 25 MiB that an endpoint may take, plus headers and encoding.
@@ -24,9 +24,12 @@ pub struct Options {
     pub keys: usize,
     /// Maximum number of idempotency keys of one Ingestor. A quarter of all, so that it can't push out the others.
     pub keys_per_ingestor: usize,
-    /// Maximum size of all dead letters on disk, in bytes.
+    /// Maximum bytes of all dead letters that may give way. The others count towards their Ingestor's share.
     pub letter_bytes: u64,
+    /// Age at which a dead letter is deleted although nobody has handled it.
     pub letter_age: Duration,
+    /// Age at which the other dead letters are deleted. It is at most `letter_age`.
+    pub handled_letter_age: Duration,
     /// How many bytes of recent events are kept in memory, so that a core that keeps up never reads the disk. 8
     /// MiB: a quarter of a second at 30,000 events of 1 KiB, longer than a healthy core lags.
     pub cache_bytes: usize,
@@ -78,7 +81,8 @@ impl Default for Options {
             keys: 1_000_000,
             keys_per_ingestor: 250_000,
             letter_bytes: 256 * MIB,
-            letter_age: Duration::from_hours(7 * 24),
+            letter_age: Duration::MAX,
+            handled_letter_age: base::letter_kind::WEEK,
             cache_bytes: 8 * 1024 * 1024,
             durability: Durability::Synced,
             #[cfg(feature = "testing")]
@@ -154,6 +158,11 @@ impl Options {
     /// stays free, because live entries must be copied out of an old file before it can be removed.
     pub(super) fn max_live_bytes(&self) -> u64 {
         self.total_bytes.saturating_sub(2 * self.segment_bytes) / 8 * 7
+    }
+
+    /// Returns the least room that a dead letter takes in a share. So a share of up to 2 GiB has at most 524,288.
+    pub(super) fn min_letter_charge(&self) -> u64 {
+        (self.share_bytes >> 19).min(4 * KIB)
     }
 
     #[cfg(feature = "testing")]

@@ -6,6 +6,8 @@ mod admit;
 mod amend;
 pub(super) mod deferral;
 mod effect;
+mod encode;
+mod letter_leeway;
 pub(super) mod shares;
 mod subscriber_room;
 mod volume_room;
@@ -19,8 +21,9 @@ use bytes::Bytes;
 
 use self::shares::CommitShares;
 pub(super) use self::{
-    admit::{EncodedEvent, EncodedGroup, StageResult},
+    admit::StageResult,
     effect::{ClaimReply, Effect, MovedEntry, send_reply},
+    encode::{EncodedEvent, EncodedGroup},
 };
 use super::{
     cache::{Cache, CachedBatch},
@@ -36,7 +39,7 @@ use super::{
     stats::ClaimStats,
 };
 use crate::{AppendError, EventOutcome, OutcomeKind, SpecText};
-use base::{Epoch, IngestorUid, KeyHash, LetterId, Position};
+use base::{Epoch, IngestorUid, KeyHash, LetterId, Position, letter_kind::LetterKind};
 
 #[derive(Debug)]
 pub(super) struct StagedEntry {
@@ -218,8 +221,8 @@ pub(super) struct State {
     pending_replays: HashSet<LetterId>,
     /// Positions whose outcome or amendment is being written.
     pending_outcomes: HashMap<u64, Arc<CommitResult>>,
-    /// Bytes of the dead letters that are being written, by Ingestor or queue.
-    pub(super) pending_letter_bytes: FastMap<u32, u64>,
+    /// Bytes of the dead letters for subscribers that are being written, by queue.
+    pub(super) pending_owed_bytes: FastMap<u32, u64>,
     pub(super) next_position: u64,
     last_epoch: u64,
     pub(super) files: BTreeMap<SegmentId, Arc<dyn DiskFile>>,
@@ -255,7 +258,7 @@ impl State {
             pending_total_bytes: 0,
             pending_replays: HashSet::new(),
             pending_outcomes: HashMap::new(),
-            pending_letter_bytes: FastMap::default(),
+            pending_owed_bytes: FastMap::default(),
             next_position: recovered.next_position,
             last_epoch: 0,
             files: recovered.files,
@@ -311,21 +314,22 @@ impl State {
         })
     }
 
-    /// Returns the bytes of an Ingestor's unfinished events, those that are being written included.
-    pub(super) fn backlog_bytes(&self, ingestor: u32) -> u64 {
+    /// Returns the bytes of the unfinished and the failed events of one Ingestor or queue, with those being written.
+    pub(super) fn held_bytes(&self, ingestor: u32) -> u64 {
         let known = self.index.ingestor(ingestor);
-        let durable = known.map_or(0, |ingestor| ingestor.tally.backlog_bytes);
-        durable + self.pending_bytes.get(&ingestor).copied().unwrap_or(0)
+        let waiting = known.map_or(0, |ingestor| ingestor.tally.backlog_bytes);
+        let pending = self.pending_bytes.get(&ingestor).copied().unwrap_or(0);
+        waiting + pending + self.index.failed_bytes(ingestor)
     }
 
-    /// Returns the bytes that count against an Ingestor's share: its own backlog, and that of its forward queues.
-    /// `ingestor` may also be one of those queues.
+    /// Returns the bytes that count against an Ingestor's share: its own, and those of its forward queues. `ingestor`
+    /// may also be one of those queues.
     pub(super) fn share_bytes(&self, ingestor: u32) -> u64 {
         let owner = self.index.ingestor(ingestor).and_then(|known| known.owner);
         let owner = owner.unwrap_or(ingestor);
         let queues = self.index.forward_queues_of(owner).iter();
-        let copies: u64 = queues.map(|queue| self.backlog_bytes(*queue)).sum();
-        self.backlog_bytes(owner) + copies
+        let copies: u64 = queues.map(|queue| self.held_bytes(*queue)).sum();
+        self.held_bytes(owner) + copies
     }
 
     pub(super) fn disk_bytes(&self) -> u64 {
@@ -384,6 +388,7 @@ impl State {
                 }
                 Effect::Claim { reply, .. } => send_reply(reply, Err(failure.clone().into())),
                 Effect::Event(_)
+                | Effect::Withheld { .. }
                 | Effect::Amended(_)
                 | Effect::Spec { .. }
                 | Effect::Deletion { .. }
@@ -396,7 +401,7 @@ impl State {
     /// Fails the events of a group commit. Its other entries, such as outcomes of earlier events, may still be written.
     pub(super) fn fail_events(&mut self, staged: &mut StagedCommit, failure: &CommitFailure) {
         for (location, entry) in std::mem::take(&mut staged.events).take_entries() {
-            if let Effect::Event(record) = &entry.effect {
+            if let Effect::Event(record) | Effect::Withheld { record, .. } = &entry.effect {
                 self.release_reserved_space(record, location.len);
             } else if let Effect::Amended(amendment) = &entry.effect {
                 self.pending_outcomes.remove(&amendment.position);
@@ -428,10 +433,12 @@ impl State {
     /// Releases the outcome and the `bytes` of an event's dead letters, after their write has succeeded or failed.
     pub(super) fn unreserve_letters(&mut self, ingestor: u32, outcome: &EventOutcome, bytes: u32) {
         self.unreserve_outcomes([outcome]);
-        if let Some(pending) = self.pending_letter_bytes.get_mut(&ingestor) {
+        if LetterKind::of(&outcome.letters).is_owed()
+            && let Some(pending) = self.pending_owed_bytes.get_mut(&ingestor)
+        {
             *pending = pending.saturating_sub(bytes.into());
             if *pending == 0 {
-                self.pending_letter_bytes.remove(&ingestor);
+                self.pending_owed_bytes.remove(&ingestor);
             }
         }
     }

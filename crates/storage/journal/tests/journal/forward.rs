@@ -228,7 +228,7 @@ fn a_claim_between_staging_and_writing_loses_no_mark() {
 }
 
 #[test]
-fn a_copy_stays_queued_if_its_dead_letter_would_evict_another() {
+fn a_shared_copy_stays_queued_if_its_dead_letter_would_evict_another() {
     let journal = Stepped::open(&SimDisk::new(1), options());
     let [own, billing, _] = ids();
     for n in 1..=2 {
@@ -236,8 +236,8 @@ fn a_copy_stays_queued_if_its_dead_letter_would_evict_another() {
     }
     let letter = Letter {
         index: 0,
-        reason: "ReceiverFailed".into(),
-        message: "500".into(),
+        reason: base::letter_kind::NOT_SHARED.into(),
+        message: "away".into(),
     };
     let give_up =
         |position| journal.drive(journal.queues.give_up(&billing, position, letter.clone()));

@@ -183,14 +183,18 @@ impl IngestorRun {
         self.results.extend(errors.map(Outcome::Note));
         for (queue, forwarded) in queues.iter().zip(counts) {
             let name = queue.destination();
+            forwarded.errors += usize::from(copies.errors.iter().any(|(id, _)| *id == queue.id));
             let Some(copy) = copies.events.iter().find(|copy| copy.ingestor == queue.id) else {
-                let note =
-                    format!("the Destination {name} doesn't get the request: its `when` is false");
+                let mut withheld = copies.withheld.iter();
+                let note = if withheld.any(|(copy, _)| copy.ingestor == queue.id) {
+                    format!("the request becomes a dead letter of the Destination {name}")
+                } else {
+                    format!("the Destination {name} doesn't get the request: its `when` is false")
+                };
                 self.results.push(Outcome::Note(note));
                 continue;
             };
             forwarded.count += 1;
-            forwarded.errors += usize::from(copies.errors.iter().any(|(id, _)| *id == queue.id));
             match service(name)
                 .map(|service| service.request(copy))
                 .transpose()

@@ -46,10 +46,17 @@ pub struct CancelArgs {
 
 /// The arguments of `zen-fabric retry`.
 #[derive(clap::Args, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct RetryArgs {
-    /// Only events that were given up: dead letters
+    /// Only events that were given up: dead letters, without cancelled and expired ones
     #[arg(long, conflicts_with_all = ["ids", "waiting"])]
     pub(super) failed: bool,
+    /// Only events that were cancelled, which no other filter takes
+    #[arg(long, conflicts_with_all = ["ids", "waiting"])]
+    pub(super) cancelled: bool,
+    /// Send the named events although the entry's `when` has failed on them, and doesn't select them now
+    #[arg(long, hide_short_help = true)]
+    pub(super) ignore_when: bool,
     /// Only events that are queued, or still being retried
     #[arg(long, conflicts_with = "ids")]
     pub(super) waiting: bool,

@@ -88,13 +88,13 @@ fn an_entry_that_does_not_compile_keeps_its_last_good_form() {
     let entry = |when| forwarding(json!([{ "name": "a", "when": when }]));
     let mut world = World::with_secret();
     world.apply(applied("first", entry("body.(")));
-    assert_eq!(world.outputs(), Some((true, vec![None])));
+    assert_eq!(world.outputs(), Some((true, vec![Some("body.(")])));
     assert!(
         world
             .expression_error()
             .starts_with("output.destinations[0].when: line 1")
     );
-    assert!(world.expression_error().ends_with("so a gets every event"));
+    assert!(world.expression_error().contains("so a gets no events"));
     world.catalog.apply(applied("first", entry("body.paid")));
     let (ingestor, text) = world.next_write();
     let digest = SpecDigest::of(&text);
@@ -114,7 +114,7 @@ fn an_entry_that_does_not_compile_keeps_its_last_good_form() {
     restarted.apply(usable("hook"));
     assert_eq!(restarted.outputs(), Some((true, vec![Some("body.paid")])));
     assert_eq!(restarted.puts, 0);
-    assert!(!restarted.expression_error().contains("every event"));
+    assert!(!restarted.expression_error().contains("no events"));
 }
 
 #[test]
@@ -130,17 +130,13 @@ fn an_ingestor_without_a_working_output_accepts_nothing() {
 fn a_new_gateway_keeps_what_is_valid_in_an_invalid_entry() {
     const TYPO: &str = "body.(";
     let cases = [
-        (TYPO, "body.id", "so a gets every event"),
+        (TYPO, "body.id", "so a gets no events"),
         (
             "body.paid",
             TYPO,
             "gets events without a key, which can break their order",
         ),
-        (
-            TYPO,
-            TYPO,
-            "gets all events, without a key, which can break their order",
-        ),
+        (TYPO, TYPO, "so a gets no events"),
     ];
     for (when, key, effect) in cases {
         let mut world = World::with_secret();
@@ -150,8 +146,8 @@ fn a_new_gateway_keeps_what_is_valid_in_an_invalid_entry() {
             panic!("the endpoint is closed");
         };
         let used = &spec.forward_queues[0].spec().forward;
-        assert_eq!(used.when.as_deref(), (when != TYPO).then_some(when));
+        assert_eq!(spec.forward_queues[0].has_invalid_when(), when == TYPO);
         assert_eq!(used.key.as_deref(), (key != TYPO).then_some(key));
-        assert!(world.expression_error().ends_with(effect), "{effect}");
+        assert!(world.expression_error().contains(effect), "{effect}");
     }
 }

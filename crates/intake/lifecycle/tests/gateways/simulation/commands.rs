@@ -66,8 +66,26 @@ async fn list(
     }
 }
 
+/// Notes the events that a gateway has withheld, since it has never seen a valid `when`. They give up their place.
+pub(super) async fn note_withheld(fleet: &Fleet) {
+    for journal in fleet.journals() {
+        for letter in journal
+            .dead_letters()
+            .journal
+            .letters(None, usize::MAX)
+            .await
+        {
+            if *letter.letter.reason == *base::letter_kind::WHEN_INVALID {
+                let (_, number) = letter.event_id.rsplit_once('-').unwrap();
+                fleet.ledger.lock().0[number.parse::<usize>().unwrap()].was_rejected = true;
+            }
+        }
+    }
+}
+
 /// Retries the bank's dead letters, and ends the backoff of its waiting events.
 pub(super) async fn retry(fleet: &Fleet) -> Result<(), Incomplete> {
+    note_withheld(fleet).await;
     let scope = scope_of_bank(fleet, Level::Resend).await;
     for journal in fleet.journals() {
         let history = journal.handle.history().unwrap();
@@ -78,7 +96,7 @@ pub(super) async fn retry(fleet: &Fleet) -> Result<(), Incomplete> {
             let ids = listed.flat_map(|it| it.deliveries).filter_map(|it| it.id);
             let mut request = ChangeRequest {
                 ids: ids.collect(),
-                to: None,
+                ..ChangeRequest::default()
             };
             while !request.ids.is_empty() {
                 let answer = events.retry(&request).await?;

@@ -425,7 +425,13 @@ async fn commands(fleet: &Arc<Fleet>, index: usize) -> Verdict {
             .filter_map(|it| it.id)
             .collect();
         require(ids.len() > 10, "few events are listed")?;
-        let (request, began_at) = (ChangeRequest { ids, to: None }, Instant::now());
+        let (request, began_at) = (
+            ChangeRequest {
+                ids,
+                ..ChangeRequest::default()
+            },
+            Instant::now(),
+        );
         let answer = match outcome {
             Outcome::Waiting => events.cancel(&request).await,
             _ => events.retry(&request).await,

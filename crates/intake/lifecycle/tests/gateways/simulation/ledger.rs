@@ -29,7 +29,7 @@ pub(super) struct Sent {
     pub(super) body_bytes: usize,
     /// True if its service has got another body than was sent.
     pub(super) is_altered: bool,
-    /// True if its service has rejected it, so that it may have a dead letter.
+    /// True if its service has rejected it, or a gateway has withheld it, so that it may have a dead letter.
     pub(super) was_rejected: bool,
     /// True if an erasure has chosen it, or it waited in a local journal whose volume was lost.
     pub(super) may_be_lost: bool,

@@ -47,7 +47,7 @@ fn assert_all_are_found<Plot: Copy>(
 #[ignore = "plants mistakes: make test-long"]
 fn episodes_find_the_mistakes_in_ring_and_store() {
     use Episode::*;
-    let cases: [(Mistakes, Episode, &str); 12] = [
+    let cases: [(Mistakes, Episode, &str); 11] = [
         (
             &[&NoEarlyRepeat, &RingWaitsOneSecond],
             SlowPuts,
@@ -74,18 +74,13 @@ fn episodes_find_the_mistakes_in_ring_and_store() {
 #[ignore = "plants mistakes: make test-long"]
 fn steps_find_the_mistakes_in_order_moves_purges_and_erasure() {
     use Step::*;
-    let cases: [(Mistakes, &[Step], &str); 12] = [
+    let cases: [(Mistakes, &[Step], &str); 11] = [
         (
             &[&SentDespiteTeamBehind],
             &[Share, TeamToggles, ScaleUp, Recover],
             "for a subscriber",
         ),
         (&[&AcceptsBeforeCoresKnow], &[ScaleUp, Calm], "overtaken"),
-        (
-            &[&InvalidEntryLosesKey],
-            &[ServicesFail, Typo, ScaleUp, Calm],
-            "overtaken",
-        ),
         (
             &[&MovesOrderedQueues],
             &[ServicesFail, Outage, Calm, Calm],

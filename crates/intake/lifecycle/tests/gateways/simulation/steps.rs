@@ -306,6 +306,7 @@ async fn recover(fleet: &Fleet) -> Verdict {
             }
         }
     }
+    commands::note_withheld(fleet).await;
     let has_shared = shares(fleet);
     fleet.replace_cluster().await?;
     let pod = fleet.ready_pod().unwrap();

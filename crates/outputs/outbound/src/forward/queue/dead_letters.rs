@@ -55,8 +55,8 @@ impl QueueTask {
         };
         let why = match stored {
             Ok(false) if self.queue.has(attempt.journal_position) => format!(
-                "the namespace's room for dead letters (--journal-letter-bytes) is full. Send some with `zen-fabric retry -n {0} --destination {1}`, or have an administrator delete them with `zen-fabric events discard --all-gateways --dead-letters-only --destination {0}/{1}`",
-                spec.ingestor.namespace, spec.forward.destination
+                "dead letters fill the Ingestor's share of the journal. Send them with `zen-fabric retry --failed -n {} --ingestor {}`, or give them up with `cancel` in place of `retry`",
+                spec.ingestor.namespace, spec.ingestor.name
             ),
             // It is stored, or was discarded during its last attempt.
             Ok(_) => return Some(AttemptEnd::Removed),

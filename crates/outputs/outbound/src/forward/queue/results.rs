@@ -42,6 +42,10 @@ fn why_unsendable(
         let message = "the event is owed to subscribers, but the Destination has another receiver: restore spec.subscribers, and run `zen-fabric retry --failed`";
         return Some(problem(DestinationReason::InvalidConfiguration, message));
     }
+    if decide::forward::is_withheld(copy) {
+        let message = "it was queued again without an answer of `when`";
+        return Some(problem(DestinationReason::WhenInvalid, message));
+    }
     let message = "the event wasn't delivered within the Destination's expireAfter";
     receiver
         .has_expired(copy, clock)

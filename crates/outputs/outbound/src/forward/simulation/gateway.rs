@@ -34,7 +34,7 @@ use journal::{
     wal::{Options, Wal},
 };
 
-/// Small enough for a history to fill the journal, and the room for dead letters.
+/// Small enough for a history to fill the journal.
 fn journal_options() -> Options {
     Options {
         segment_bytes: 256 << 10,

@@ -370,12 +370,6 @@ impl History {
         while !backlogs().is_empty() && stalled_seconds < RECOVERY_SECONDS {
             let before = backlogs();
             sleep(Duration::from_secs(1)).await;
-            // Expired events fill the room again although no service fails, and only an operator can free it.
-            if before.iter().any(|(queue, _)| queue.0.ends_with(AWAITED)) {
-                for log in GATEWAYS {
-                    fleet.discard_dead_letters(log);
-                }
-            }
             stalled_seconds = if backlogs() == before {
                 stalled_seconds + 1
             } else {

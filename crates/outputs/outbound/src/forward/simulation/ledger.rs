@@ -252,7 +252,7 @@ impl Ledger {
             copies[replay].queue.clone(),
             copies[replay].record.log,
         );
-        // An expired event never gets a request. It stays while there is no room for its dead letter.
+        // An expired event never gets a request.
         let now = self.clock.now();
         for new in copies
             .iter_mut()

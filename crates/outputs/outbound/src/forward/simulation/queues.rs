@@ -20,7 +20,7 @@ use super::{
 };
 use base::{
     Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, RecordId,
-    locks::FairGuard,
+    letter_kind::LetterKind, locks::FairGuard,
 };
 use journal::{
     LetterSummary, StoredEvent, SubscriptionError, Tally,
@@ -31,6 +31,9 @@ use journal::{
     port::Log as _,
     wal::Wal,
 };
+
+/// Number of a queue's failed events from which the journal has no room for another. A real share takes thousands.
+const MAX_FAILED: u64 = 4;
 
 const DISK_TIME: Duration = Duration::from_millis(2);
 
@@ -84,6 +87,12 @@ impl Queues {
             self.complete(self.real.discard(queue, positions[0]))?;
         }
         read
+    }
+
+    fn is_full_of_letters(&self, queue: &QueueId, letter: &Letter) -> bool {
+        let mut counts = self.real.letter_counts().into_iter();
+        LetterKind::of([letter]).is_in_share()
+            && counts.any(|(id, it)| id == *queue && it.unhandled >= MAX_FAILED)
     }
 
     pub(super) fn waiting(&self, queue: &QueueId) -> Vec<Position> {
@@ -223,12 +232,9 @@ impl ForwardQueues for Queues {
         letter: Letter,
     ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
         Box::pin(async move {
-            let is_stored = self
-                .on_disk(
-                    &self.fails_writes,
-                    self.real.give_up(queue, position, letter),
-                )
-                .await?;
+            wait_for_disk(&self.fails_writes).await?;
+            let is_stored = !self.is_full_of_letters(queue, &letter)
+                && self.complete(self.real.give_up(queue, position, letter))?;
             if is_stored {
                 self.settle(&[position], Outcome::GivenUp);
             }
@@ -238,7 +244,12 @@ impl ForwardQueues for Queues {
 
     fn lacks_room_for_letter(&self, queue: &QueueId, position: Position, letter: &Letter) -> bool {
         Mistake::FreedLetterRoomGoesUnnoticed.is_planted()
+            || self.is_full_of_letters(queue, letter)
             || self.real.lacks_room_for_letter(queue, position, letter)
+    }
+
+    fn unhandled_copies(&self, own: Position) -> Vec<LetterId> {
+        self.real.unhandled_copies(own)
     }
 
     fn is_replay(&self, queue: &QueueId, position: Position) -> bool {

@@ -3,7 +3,7 @@
 //! If their Ingestor is deleted, they go to the objects that have the same names now. They never leave their
 //! namespace, which is compared by its UID: a later one of the same name is another team's.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use axum::{
     Extension, Json,
@@ -13,7 +13,10 @@ use axum::{
 };
 use futures::future::join_all;
 
-use super::{DeadLetterPath, ErrorResponse, Events, TIME_PER_REQUEST, parse_request, replay_event};
+use super::{
+    DeadLetterPath, ErrorResponse, Events, Judge, NotSelected, TIME_PER_REQUEST, event_to_retry,
+    parse_request,
+};
 use crate::{
     admin::{token::TokenUser, wire},
     audit::Access,
@@ -34,25 +37,47 @@ const GROUP_EVENTS: usize = 256;
 struct ReplayTarget {
     queue: QueueId,
     spec: SpecDigest,
+    spec_text: Arc<str>,
     warning: Option<String>,
 }
 
-impl ReplayTarget {
-    fn event_of(&self, dead_letter: &DeadLetter) -> Event {
-        Event {
-            ingestor: self.queue.clone(),
-            ..replay_event(dead_letter, self.spec)
-        }
-    }
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReplayOptions<'a> {
+    /// Name of the Destination that gets the event instead of its own.
+    pub to: Option<&'a str>,
+    /// Replays also a dead letter that was replayed before.
+    pub force: bool,
+    /// Sends a withheld copy without asking `when`.
+    pub ignores_when: bool,
 }
 
 impl Events {
     fn target_at(&self, queue: QueueId) -> Option<ReplayTarget> {
-        let spec = self.journal.spec_in_force(&queue)?.digest;
+        let spec = self.journal.spec_in_force(&queue)?;
         Some(ReplayTarget {
             queue,
-            spec,
+            spec: spec.digest,
+            spec_text: spec.text,
             warning: None,
+        })
+    }
+
+    async fn event_for(
+        &self,
+        target: &ReplayTarget,
+        dead_letter: &DeadLetter,
+        ignores_when: bool,
+    ) -> Result<Event, NotSelected> {
+        let no_queues = || NotSelected::NoAnswer("the journal has no queues".to_owned());
+        let queues = self.journal.forward_queues().ok_or_else(no_queues)?;
+        let judge = if ignores_when {
+            Judge::Nobody
+        } else {
+            Judge::Entry(&target.spec_text)
+        };
+        Ok(Event {
+            ingestor: target.queue.clone(),
+            ..event_to_retry(&*queues, dead_letter, target.spec, judge).await?
         })
     }
 
@@ -148,22 +173,28 @@ impl Events {
         })
     }
 
-    /// Replays one dead letter, perhaps `to` another Destination. Without `force`, it fails if that was done before.
+    /// Replays one dead letter. `None`: `when` is false for it, so it is cancelled instead.
     pub async fn replay(
         &self,
         dead_letter: &DeadLetter,
-        to: Option<&str>,
-        force: bool,
-    ) -> Result<wire::ReplayedOne, ErrorResponse> {
+        options: ReplayOptions<'_>,
+    ) -> Result<Option<wire::ReplayedOne>, ErrorResponse> {
         let name = wire::LetterName(dead_letter.id).to_string();
-        let target = self.replay_target(&dead_letter.event.ingestor, to);
+        let target = self.replay_target(&dead_letter.event.ingestor, options.to);
         let target =
             target.map_err(|why| ErrorResponse(StatusCode::NOT_FOUND, format!("{name}: {why}")))?;
-        let event = target.event_of(dead_letter);
-        Ok(wire::ReplayedOne {
-            replayed: self.append_replay(&name, event, force).await?,
+        let event = match self
+            .event_for(&target, dead_letter, options.ignores_when)
+            .await
+        {
+            Ok(event) => event,
+            Err(NotSelected::False) => return Ok(None),
+            Err(why @ NotSelected::NoAnswer(_)) => return Err(why.into()),
+        };
+        Ok(Some(wire::ReplayedOne {
+            replayed: self.append_replay(&name, event, options.force).await?,
             warning: target.warning,
-        })
+        }))
     }
 
     async fn append_replay(
@@ -178,6 +209,12 @@ impl Events {
             .map_err(|error| replay_error(name, &error))?
             .to_string();
         Ok(wire::Replayed { record, event_id })
+    }
+}
+
+impl From<NotSelected> for ErrorResponse {
+    fn from(why: NotSelected) -> Self {
+        Self(StatusCode::CONFLICT, why.to_string())
     }
 }
 
@@ -200,7 +237,12 @@ pub(super) async fn one(
     let name = format!("{log}/{position}/{index}");
     let dead_letter = events.find_dead_letter(&name).await?;
     Access::before_change(user, "replay").log(&events.refs_of([&dead_letter.event]));
-    let answer = events.replay(&dead_letter, None, request.force).await?;
+    let options = ReplayOptions {
+        force: request.force,
+        ..ReplayOptions::default()
+    };
+    let answer = events.replay(&dead_letter, options).await?;
+    let answer = answer.ok_or(NotSelected::False)?;
     Ok((StatusCode::ACCEPTED, Json(answer.replayed)))
 }
 
@@ -225,23 +267,26 @@ pub(super) async fn many(
                 .find_dead_letter(id)
                 .await
                 .map_err(|ErrorResponse(_, why)| why);
-            let event = dead_letter.and_then(|dead_letter| {
+            let with_target = dead_letter.and_then(|dead_letter| {
                 let failed = dead_letter.event.ingestor.clone();
                 let target = targets.entry(failed).or_insert_with_key(|failed| {
                     events.replay_target(failed, request.to.as_deref())
                 });
-                Ok(target
-                    .as_ref()
-                    .map_err(Clone::clone)?
-                    .event_of(&dead_letter))
+                Ok((dead_letter, target.clone()?))
             });
-            bytes += event.as_ref().map_or(0, |event| event.body.len());
-            group.push((id, event));
+            bytes += with_target
+                .as_ref()
+                .map_or(0, |(it, _)| it.event.body.len());
+            group.push((id, with_target));
         }
-        let replayed = group.iter().filter_map(|(_, event)| event.as_ref().ok());
-        Access::before_change(user, "replay").log(&events.refs_of(replayed));
-        let append = async |(id, event): (&String, Result<Event, String>)| {
-            let appended = events.append_replay(id, event?, request.force).await;
+        let found = group.iter().filter_map(|(_, it)| it.as_ref().ok());
+        let refs = events.refs_of(found.map(|(it, _)| &it.event));
+        Access::before_change(user, "replay").log(&refs);
+        let append = async |(id, found): (&String, Result<(DeadLetter, ReplayTarget), String>)| {
+            let ((dead_letter, target), ignores_when) = (found?, false);
+            let event = events.event_for(&target, &dead_letter, ignores_when).await;
+            let event = event.map_err(|why| why.to_string())?;
+            let appended = events.append_replay(id, event, request.force).await;
             appended.map_err(|ErrorResponse(_, why)| why)
         };
         answer

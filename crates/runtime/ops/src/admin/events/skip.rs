@@ -68,7 +68,7 @@ pub(super) async fn skip(
     Access::before_change(TOKEN_FILE, "skip").log(&events.refs_of([&copy]));
     let is_stored = queues.give_up(&copy.ingestor, position, letter).await;
     if !is_stored.map_err(journal_failed)? {
-        let why = "it was just sent, or its namespace has no room for dead letters: replay some, or delete them with `zen-fabric events discard --dead-letters-only`";
+        let why = "it was just sent";
         return Err(failed(why.to_owned()));
     }
     warn!(destination = %request.destination, webhook_id = %id, "an event was skipped on request");

@@ -1,4 +1,7 @@
-use super::{FieldReader, put_count, put_outcome, put_prefixed, put_u32, put_u64, read_outcome};
+use super::{
+    FieldReader, put_count, put_outcome, put_prefixed, put_u32, put_u64, read_outcome,
+    single_item_counts,
+};
 use crate::{ItemCounts, OutcomeKind};
 use base::{Epoch, Letter, Millis};
 
@@ -6,7 +9,7 @@ use base::{Epoch, Letter, Millis};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::wal) struct DeadLetterEntry<'a> {
     /// Epoch under which a core stored the outcome. Recovery ignores outcomes of cores that had lost the bucket.
-    /// `None`: the entry is a copy that compaction made, and the outcome is counted already.
+    /// `None`: the entry is a copy that compaction made, and the outcome is counted already, or its event was withheld.
     pub(in crate::wal) epoch: Option<Epoch>,
     pub(in crate::wal) outcome: OutcomeKind,
     pub(in crate::wal) item_counts: ItemCounts,
@@ -14,6 +17,40 @@ pub(in crate::wal) struct DeadLetterEntry<'a> {
     pub(in crate::wal) letters: Vec<(Letter, bool)>,
     /// The encoded event.
     pub(in crate::wal) event: &'a [u8],
+}
+
+impl DeadLetterEntry<'_> {
+    /// Returns the entry of a copy that is never queued, up to its event. It is one entry, so that no crash can leave the
+    /// copy waiting. It has no epoch, so that no claim voids it, and every release reads it as it does compaction's copy.
+    pub(in crate::wal) fn withheld(letter: Letter, failed_at: Millis) -> Self {
+        Self {
+            epoch: None,
+            outcome: OutcomeKind::DeadLettered,
+            item_counts: ItemCounts::default(),
+            failed_at,
+            letters: vec![(letter, false)],
+            event: &[],
+        }
+    }
+
+    /// Returns whether [`Self::withheld`] has made the entry, so that no other one counts its event.
+    pub(in crate::wal) fn is_withheld(&self) -> bool {
+        self.epoch.is_none() && self.item_counts == ItemCounts::default()
+    }
+
+    /// Returns the entry that takes the place of this one, and that recovery doesn't count again.
+    pub(in crate::wal) fn into_replacement(self) -> Self {
+        let item_counts = if self.is_withheld() {
+            single_item_counts(self.outcome)
+        } else {
+            self.item_counts
+        };
+        Self {
+            epoch: None,
+            item_counts,
+            ..self
+        }
+    }
 }
 
 /// Maximum length in bytes of a dead letter's message. Longer ones are cut, but those of the cores are far shorter.

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Index, Ingestor, letter_room::LetterAge, to_u64};
+use super::{Index, Ingestor, letter_shelves::LetterAge, to_u64};
 use crate::forward::{LetterCounts, RemovedLetters};
-use base::{IngestorUid, Millis, Position, QueueId};
+use base::{IngestorUid, Millis, Position, QueueId, letter_kind::LetterKind};
 
 #[derive(Debug, Default)]
 pub(in crate::wal) struct LetterNotes {
@@ -17,13 +17,17 @@ pub(in crate::wal) struct LetterNotes {
     pub(in crate::wal) is_unsaved: bool,
 }
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(in crate::wal) struct QueueNotes {
     discarded: Option<Removal>,
+    /// What releases up to 0.7.0 have evicted, of any kind.
     evicted: Option<Removal>,
+    /// Each covers only its own kind, since older dead letters of other kinds stay.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    dropped: BTreeMap<LetterKind, Removal>,
 }
 
-/// All dead letters of a queue that were removed for one cause. They are always its oldest.
+/// All dead letters of a queue that were removed for one cause. They are always the oldest that the cause applies to.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Removal {
@@ -56,7 +60,26 @@ impl LetterNotes {
 
 impl QueueNotes {
     fn removals(&self) -> impl Iterator<Item = &Removal> {
-        self.discarded.iter().chain(&self.evicted)
+        self.discarded.iter().chain(self.losses())
+    }
+
+    fn losses(&self) -> impl Iterator<Item = &Removal> {
+        self.evicted.iter().chain(self.dropped.values())
+    }
+
+    fn covers(&self, kind: LetterKind, age: LetterAge) -> bool {
+        let of_any_kind = self.discarded.iter().chain(&self.evicted);
+        let mut removals = of_any_kind.chain(self.dropped.get(&kind));
+        removals.any(|removal| removal.covers(age))
+    }
+
+    fn sum_of_losses(&self) -> Option<RemovedLetters> {
+        let add = |one: RemovedLetters, other: RemovedLetters| RemovedLetters {
+            count: one.count + other.count,
+            last_at: one.last_at.max(other.last_at),
+            highest_position: one.highest_position.max(other.highest_position),
+        };
+        self.losses().map(|it| it.summary()).reduce(add)
     }
 }
 
@@ -88,17 +111,18 @@ impl Index {
         let Some(uid) = self.ingestor(letters.ingestor).map(|it| it.uid.clone()) else {
             return;
         };
-        let evicted = self
-            .letter_notes
-            .change(uid)
-            .evicted
-            .get_or_insert_default();
-        evicted.add((letters.failed_at, position), letters.unreplayed_count());
-        evicted.last_at = now;
+        let by_kind = &mut self.letter_notes.change(uid).dropped;
+        let dropped = by_kind.entry(letters.kind).or_default();
+        dropped.add((letters.failed_at, position), letters.unreplayed_count());
+        dropped.last_at = now;
     }
 
     pub(in crate::wal) fn last_letter_at(&self) -> Option<Millis> {
-        Some(self.dead_letters_by_age.last()?.0)
+        let shelves = self.shelves.all().map(|(.., shelf)| &shelf.by_age);
+        let newest = shelves
+            .chain([&self.shelves.retried])
+            .filter_map(BTreeSet::last);
+        newest.map(|(failed_at, _)| *failed_at).max()
     }
 
     pub(in crate::wal) fn replayed_letter_count(&self, queue: &QueueId) -> u64 {
@@ -151,18 +175,20 @@ impl Index {
         let removed = self.dead_letters.iter().filter(|(position, letters)| {
             let owner = self.ingestor(letters.ingestor);
             let notes = owner.and_then(|owner| self.letter_notes.by_queue.get(&owner.uid));
-            let mut removals = notes.into_iter().flat_map(QueueNotes::removals);
-            removals.any(|removal| removal.covers((letters.failed_at, **position)))
+            notes.is_some_and(|it| it.covers(letters.kind, (letters.failed_at, **position)))
         });
         for position in removed.map(|(position, _)| *position).collect::<Vec<_>>() {
             self.drop_dead_letters(position);
         }
     }
 
-    /// Forgets the notes on deleted Ingestors, once the dead letters that they cover would have expired anyway.
+    /// Forgets the notes on deleted Ingestors, once no segment is left that can have the dead letters which they cover.
     pub(super) fn forget_old_letter_notes(&mut self, now: Millis) {
-        let is_old =
-            |removal: &Removal| now.0.saturating_sub(removal.last_at.0) > self.letter_age_ms;
+        let oldest_segment = self.segments.values().next();
+        let is_old = |removal: &Removal| {
+            now.0.saturating_sub(removal.last_at.0) > self.letter_limits.handled_age_ms
+                && oldest_segment.is_none_or(|it| it.begun_at > removal.last_at)
+        };
         let useless = self.letter_notes.by_queue.iter().filter(|(uid, notes)| {
             let owner = self.ingestor_id(uid).and_then(|id| self.ingestor(id));
             owner.is_none_or(Ingestor::is_obsolete) && notes.removals().all(is_old)
@@ -175,28 +201,34 @@ impl Index {
 
     /// Returns the counts of each Ingestor and forward queue that has unreplayed dead letters, or has lost some.
     pub(in crate::wal) fn letter_counts(&self) -> Vec<(IngestorUid, LetterCounts)> {
-        let with_letters = self.letter_room.unreplayed.keys();
+        let with_letters = self.shelves.by_queue.keys();
         let with_letters = with_letters.filter_map(|id| Some(&self.ingestor(*id)?.uid));
         let uids: BTreeSet<_> = with_letters
             .chain(self.letter_notes.by_queue.keys())
             .collect();
         let counts_of = |uid: &IngestorUid| {
-            let notes = self
-                .letter_notes
-                .by_queue
-                .get(uid)
-                .copied()
-                .unwrap_or_default();
+            let notes = self.letter_notes.by_queue.get(uid);
             let id = self.ingestor_id(uid);
-            let letters = id.and_then(|id| self.letter_room.unreplayed.get(&id));
-            LetterCounts {
-                unreplayed: letters.map_or(0, |letters| to_u64(letters.by_age.len())),
-                unhandled: letters.map_or(0, |it| it.failed),
-                expired: letters.map_or(0, |it| it.expired),
+            let letters = id.and_then(|id| self.shelves.by_queue.get(&id));
+            let mut counts = LetterCounts {
+                share_bytes: id.map_or(0, |id| self.failed_bytes(id)),
                 last_given_up_at: letters.and_then(|it| it.last_given_up_at),
-                discarded: notes.discarded.map(Removal::summary),
-                evicted: notes.evicted.map(Removal::summary),
+                discarded: notes.and_then(|it| it.discarded).map(Removal::summary),
+                evicted: notes.and_then(QueueNotes::sum_of_losses),
+                ..LetterCounts::default()
+            };
+            for (kind, shelf) in letters.into_iter().flat_map(|it| &it.by_kind) {
+                let count = to_u64(shelf.by_age.len());
+                counts.unreplayed += count;
+                if *kind == LetterKind::Expired {
+                    counts.expired += count;
+                } else if kind.is_unhandled() {
+                    counts.unhandled += count;
+                    let oldest = shelf.by_age.first().map(|(failed_at, _)| *failed_at);
+                    counts.unhandled_since = oldest.into_iter().chain(counts.unhandled_since).min();
+                }
             }
+            counts
         };
         uids.into_iter()
             .map(|uid| (uid.clone(), counts_of(uid)))

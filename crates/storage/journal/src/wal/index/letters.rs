@@ -2,9 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use super::{DeadLetters, Index, to_u64};
-use crate::wal::format::EntryLocation;
-use base::{LetterId, letter_kind::LetterKind};
+use super::{DeadLetters, Index, tally::count_outcome, to_u64};
+use crate::{
+    OutcomeKind,
+    wal::{
+        entry::{StoredOrigin, single_item_counts},
+        format::EntryLocation,
+    },
+};
+use base::{LetterId, Millis, letter_kind::LetterKind};
+
+/// Number of positions in front of an event's own record that its copies can have: 8 Destinations, and the history.
+const MAX_COPIES: u64 = 9;
 
 /// Item index that stands for a whole event. If it is replayed, all dead letters of the event count as replayed.
 const WHOLE_EVENT: u32 = u32::MAX;
@@ -26,16 +35,63 @@ impl Index {
         let ingestor_id = letters.ingestor;
         let location = letters.location;
         self.drop_dead_letters(position);
-        self.dead_letter_bytes += u64::from(location.len);
         self.letter_count += to_u64(letters.replay_marks.len());
         self.add_live_bytes(location.segment, location.len);
         if let Some(ingestor) = self.ingestor_mut(ingestor_id) {
             ingestor.letter_entries += 1;
         }
-        self.dead_letters_by_age
-            .insert((letters.failed_at, position));
-        self.letter_room.add(position, &letters);
+        self.shelves.add(position, &letters);
         self.dead_letters.insert(position, letters);
+    }
+
+    /// Counts a copy that was stored as a dead letter at once, and so never was in its queue.
+    pub(in crate::wal) fn count_withheld(&mut self, queue: u32, origin: StoredOrigin) {
+        let Some(queue) = self.ingestor_mut(queue) else {
+            return;
+        };
+        match origin {
+            StoredOrigin::Request => queue.tally.requests += 1,
+            StoredOrigin::Replay(_) => queue.tally.replays += 1,
+        }
+        let end = OutcomeKind::DeadLettered;
+        count_outcome(&mut queue.tally, end, &single_item_counts(end));
+    }
+
+    /// Returns whether this dead letter keeps its event from giving way, so that a retry frees the room that it takes.
+    pub(in crate::wal) fn takes_share(&self, id: LetterId) -> bool {
+        let letters = self.dead_letters.get(&id.record.position.0);
+        id.record.log == self.log
+            && letters.is_some_and(|it| it.kind.is_in_share() && it.unreplayed_count() > 0)
+    }
+
+    /// Returns the unhandled dead letters of the copies that an Ingestor has accepted in the same millisecond as the
+    /// event whose idempotency key is at `position`. A retried copy keeps that time.
+    pub(in crate::wal) fn unhandled_copies(&self, position: u64) -> Vec<LetterId> {
+        let Some(key) = self.keys.by_position(position) else {
+            return Vec::new();
+        };
+        let queues = self.forward_queues_of(key.ingestor);
+        // Most repeats are spared the search.
+        if !queues
+            .iter()
+            .any(|it| self.shelves.by_queue.contains_key(it))
+        {
+            return Vec::new();
+        }
+        let later = self
+            .dead_letters
+            .range(position.saturating_sub(MAX_COPIES)..);
+        let found = later.filter(|(_, it)| {
+            it.accepted_at == key.accepted_at
+                && queues.contains(&it.ingestor)
+                && it.kind.is_unhandled()
+                && it.unreplayed_count() > 0
+        });
+        let to_id = |(position, _): (&u64, _)| LetterId {
+            record: self.record_id(*position),
+            index: 0,
+        };
+        found.map(to_id).collect()
     }
 
     /// Removes the dead letters of the event at `position`, and frees their disk space. They share one journal entry,
@@ -44,11 +100,7 @@ impl Index {
         let Some(entry) = self.dead_letters.remove(&position) else {
             return;
         };
-        self.dead_letters_by_age
-            .remove(&(entry.failed_at, position));
-        self.letter_room.remove(position, &entry);
-        let bytes = u64::from(entry.location.len);
-        self.dead_letter_bytes = self.dead_letter_bytes.saturating_sub(bytes);
+        self.shelves.remove(position, &entry);
         self.letter_count = self
             .letter_count
             .saturating_sub(to_u64(entry.replay_marks.len()));
@@ -71,10 +123,16 @@ impl Index {
     }
 
     /// Takes the entry at `location`, in which they are cancelled, in place of the dead letters of the event at `position`.
-    pub(in crate::wal) fn cancel_dead_letters(&mut self, position: u64, location: EntryLocation) {
+    pub(in crate::wal) fn cancel_dead_letters(
+        &mut self,
+        position: u64,
+        location: EntryLocation,
+        failed_at: Millis,
+    ) {
         if let Some(letters) = self.dead_letters.get(&position) {
             let cancelled = DeadLetters {
                 location,
+                failed_at,
                 kind: LetterKind::Cancelled,
                 ..letters.clone()
             };
@@ -89,11 +147,11 @@ impl Index {
         }
         let position = id.record.position.0;
         if let Some(letters) = self.dead_letters.get_mut(&position) {
-            self.letter_room.remove(position, letters);
+            self.shelves.remove(position, letters);
             for (index, replayed) in &mut letters.replay_marks {
                 *replayed |= *index == id.index || id.index == WHOLE_EVENT;
             }
-            self.letter_room.add(position, letters);
+            self.shelves.add(position, letters);
         }
     }
 

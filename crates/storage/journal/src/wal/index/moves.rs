@@ -58,11 +58,9 @@ impl Index {
         let Some(letters) = letters.filter(|letters| letters.location == from) else {
             return;
         };
-        self.letter_room.remove(position, letters);
+        self.shelves.remove(position, letters);
         letters.location = to;
-        self.letter_room.add(position, letters);
-        self.dead_letter_bytes =
-            (self.dead_letter_bytes + u64::from(to.len)).saturating_sub(u64::from(from.len));
+        self.shelves.add(position, letters);
         self.remove_live_bytes(from.segment, from.len);
         self.add_live_bytes(to.segment, to.len);
     }

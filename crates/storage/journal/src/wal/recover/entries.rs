@@ -103,7 +103,8 @@ pub(super) fn new_key(
 pub(in crate::wal) const CURRENT_SPEC_FLAG: u64 = 1;
 
 /// Applies an entry with an event's dead letters during recovery. Also applies the event's outcome, unless the entry
-/// has no epoch: then it is compaction's copy of an entry that was counted. `None`: the event can't be decoded.
+/// has no epoch: then it is compaction's copy of an entry that was counted, or a withheld copy. `None`: the event
+/// can't be decoded.
 fn apply_dead_letters(
     index: &mut Index,
     position: u64,
@@ -123,6 +124,8 @@ fn apply_dead_letters(
             return Some(());
         }
         index.recover_outcome(ingestor, &outcome);
+    } else if stored.is_withheld() && head.ingestor.contains('/') {
+        index.count_withheld(ingestor, head.origin);
     }
     let replay_marks = stored
         .letters
@@ -136,7 +139,7 @@ fn apply_dead_letters(
             accepted_at: head.accepted_at,
             failed_at: stored.failed_at,
             ingestor,
-            kind: LetterKind::of(stored.letters.first().map(|(letter, _)| letter)),
+            kind: LetterKind::of(stored.letters.iter().map(|(letter, _)| letter)),
             replay_marks,
             replay_of: head.origin.replayed_position(),
         },

@@ -1,86 +1,27 @@
 //! Decides whether an event may join the next group commit, by its spec, idempotency key, dead letter and the room.
 
-use std::{cell::RefCell, sync::Arc};
+use std::sync::Arc;
 
-use super::{Effect, StagedEntry, State, filtered, shares::is_large};
+use super::{
+    Effect, StagedEntry, State,
+    encode::{EncodedEvent, EncodedGroup, give_buffer_back, take_buffer},
+    filtered,
+    shares::is_large,
+};
 use crate::{
-    AppendError, CompressedBody,
+    AppendError,
     wal::{
         commit_result::CommitResult,
         engine::Engine,
-        entry::{self, StoredBody, StoredOrigin},
+        entry::{self, StoredOrigin},
         format::{self, BATCH_HEADER_LEN, ENTRY_HEADER_LEN, EntryHeader, EntryKind, EntryLocation},
-        index::{self, NewRecord, RecordKey, Spec, keys::KeySlot, to_u64},
-        recover::digest_prefix,
+        index::{NewRecord, Spec, keys::KeySlot, to_u64},
     },
 };
-use base::{
-    Epoch, EventWith, Group, Headers, IngestorUid, KeyHash, Millis, Origin, PackedEvent, RecordId,
-    SpecDigest, locks::FairGuard,
-};
-
-/// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
-const MAX_SPARE_BUFFER: usize = 16 * 1_024;
-
-/// Number of buffers that a thread keeps: for an event, its end, and two copies.
-const MAX_SPARE_BUFFERS: usize = 4;
+use base::{Epoch, IngestorUid, KeyHash, Millis, RecordId, locks::FairGuard};
 
 /// Room for the commit that ends one event, in bytes. With a UID of Kubernetes it has some 85.
 const FILTERED_END_BYTES: usize = 128;
-
-thread_local! {
-    /// Buffers in which this thread encodes events, so that most of them need no memory of their own.
-    static SPARE_BUFFERS: RefCell<Vec<Vec<u8>>> = const { RefCell::new(Vec::new()) };
-}
-
-/// Returns an empty buffer with room for `bytes`.
-fn take_buffer(bytes: usize) -> Vec<u8> {
-    let mut buffer = SPARE_BUFFERS.with_borrow_mut(Vec::pop).unwrap_or_default();
-    buffer.clear();
-    buffer.reserve(bytes);
-    buffer
-}
-
-fn give_buffer_back(buffer: Vec<u8>) {
-    // `try_with` fails only while the thread exits. The buffer is then freed instead of reused.
-    let _ignored = SPARE_BUFFERS.try_with(|spares| {
-        let mut spares = spares.borrow_mut();
-        if buffer.capacity() <= MAX_SPARE_BUFFER && spares.len() < MAX_SPARE_BUFFERS {
-            spares.push(buffer);
-        }
-    });
-}
-
-/// An event that is ready for the next group commit: encoded and checksummed without holding the journal's lock.
-#[derive(Debug)]
-pub(in crate::wal) struct EncodedEvent {
-    pub(in crate::wal) ingestor: IngestorUid,
-    spec: SpecDigest,
-    accepted_at: Millis,
-    origin: StoredOrigin,
-    key: Option<RecordKey>,
-    /// The encoding up to the body, which comes last. An event and its copies share one body while they wait.
-    head: Vec<u8>,
-    body: StoredBody,
-    crc: u32,
-    may_replay_again: bool,
-    /// True if the write that stores the event also ends it as filtered.
-    is_filtered: bool,
-}
-
-/// A [`Group`] that is ready for the next group commit.
-#[derive(Debug)]
-pub(in crate::wal) struct EncodedGroup {
-    copies: Vec<EncodedEvent>,
-    pub(in crate::wal) event: EncodedEvent,
-}
-
-impl From<EncodedEvent> for EncodedGroup {
-    fn from(event: EncodedEvent) -> Self {
-        let copies = Vec::new();
-        Self { copies, event }
-    }
-}
 
 /// Result of an attempt to add an event to the next group commit.
 #[derive(Debug)]
@@ -98,104 +39,7 @@ pub(in crate::wal) enum StageResult {
     },
 }
 
-impl EncodedEvent {
-    /// With `may_replay_again`, the event may replay a dead letter that was replayed before.
-    pub(in crate::wal) fn new(
-        event: &EventWith<impl Headers>,
-        body: StoredBody,
-        may_replay_again: bool,
-        max_bytes: usize,
-    ) -> Result<Self, AppendError> {
-        let size = entry::event_size(event);
-        if size > max_bytes {
-            return Err(AppendError::TooLarge {
-                size,
-                limit: max_bytes,
-            });
-        }
-        let mut head = take_buffer(size - event.body.len());
-        entry::put_event_head(&mut head, event, &body);
-        Ok(Self {
-            ingestor: event.ingestor.clone(),
-            spec: event.spec,
-            accepted_at: event.accepted_at,
-            origin: match &event.origin {
-                Origin::Request => StoredOrigin::Request,
-                Origin::Replay { letter } => StoredOrigin::Replay(*letter),
-            },
-            key: event.key.as_ref().map(|key| RecordKey {
-                hash: key.hash,
-                window_ms: entry::window_millis(key),
-                digest_prefix: digest_prefix(&event.payload.0),
-                disk_bytes: index::key_disk_bytes(&event.ingestor.0, &event.event_id),
-            }),
-            crc: crc32c::crc32c_append(crc32c::crc32c(&head), &body.bytes),
-            head,
-            body,
-            may_replay_again,
-            is_filtered: false,
-        })
-    }
-
-    const fn payload_len(&self) -> usize {
-        self.head.len() + self.body.bytes.len()
-    }
-}
-
-fn is_of_queue(event: &EventWith<impl Headers>) -> bool {
-    event.ingestor.0.contains('/')
-}
-
-impl Drop for EncodedEvent {
-    fn drop(&mut self) {
-        give_buffer_back(std::mem::take(&mut self.head));
-    }
-}
-
 impl Engine {
-    /// An Ingestor's own record stays plain, as cores fetch it.
-    fn compresses_body_of(&self, event: &EventWith<impl Headers>) -> bool {
-        self.compresses_bodies && is_of_queue(event)
-    }
-
-    /// Returns an event's body as this journal stores it.
-    pub(in crate::wal) fn stored_body(&self, event: &EventWith<impl Headers>) -> StoredBody {
-        if self.compresses_body_of(event) {
-            StoredBody::smallest(&event.body)
-        } else {
-            StoredBody::plain(&event.body)
-        }
-    }
-
-    /// Copies that share their body also share its compression, which is `compressed` if that is of the same bytes.
-    pub(in crate::wal) fn encode(
-        &self,
-        group: &Group,
-        compressed: Option<&CompressedBody>,
-    ) -> Result<EncodedGroup, AppendError> {
-        let (may_replay_again, max_bytes) = (true, self.options.record_bytes);
-        let stored_body = |event: &PackedEvent| {
-            let usable = compressed.filter(|_| self.compresses_body_of(event));
-            let ready = usable.and_then(|it| it.stored_for(&event.body));
-            ready.unwrap_or_else(|| self.stored_body(event))
-        };
-        let mut previous = None;
-        let mut encode = |event: &PackedEvent| {
-            let identity = (event.body.as_ptr_range(), is_of_queue(event));
-            previous.take_if(|(earlier, _)| *earlier != identity);
-            let (_, body) = previous.get_or_insert_with(|| (identity, stored_body(event)));
-            EncodedEvent::new(event, body.clone(), may_replay_again, max_bytes)
-        };
-        let copies = group
-            .copies
-            .iter()
-            .map(&mut encode)
-            .collect::<Result<_, _>>()?;
-        let mut event = encode(&group.event)?;
-        event.is_filtered = group.is_filtered;
-        Ok(EncodedGroup { copies, event })
-    }
-
     /// Adds an event and its copies for forward queues to the next group commit. None is added if the event's
     /// idempotency key came before, if the journal lacks one of their specs, or if there is no room for all.
     pub(in crate::wal) fn admit(
@@ -239,7 +83,14 @@ impl Engine {
         {
             return Err(AppendError::AlreadyReplayed);
         }
-        self.check_room(state, ingestor, to_u64(len))?;
+        match encoded.origin {
+            StoredOrigin::Replay(letter) if state.index.takes_share(letter) => {
+                self.check_room_for_retry(state, ingestor, to_u64(len))?;
+            }
+            StoredOrigin::Replay(_) | StoredOrigin::Request => {
+                self.check_room(state, ingestor, to_u64(len))?;
+            }
+        }
         self.take_volume_room(state, ingestor, to_u64(len))?;
         if !is_large(len) {
             if let Err(renewal) = self.take_share(state, ingestor, len) {
@@ -326,7 +177,7 @@ impl Engine {
         }
         let tenant_ingestors = tenants.in_same_tenant(ingestor).iter();
         let used: u64 = tenant_ingestors
-            .map(|ingestor_id| state.backlog_bytes(*ingestor_id))
+            .map(|ingestor_id| state.held_bytes(*ingestor_id))
             .sum();
         used > limit / to_u64(tenants.len())
     }
@@ -338,7 +189,10 @@ impl Engine {
         state.next_position += 1;
         let header = EntryHeader {
             len: u32::try_from(encoded.payload_len()).unwrap_or(u32::MAX),
-            kind: EntryKind::Event,
+            kind: match encoded.withheld {
+                Some(_) => EntryKind::DeadLetters,
+                None => EntryKind::Event,
+            },
             position,
             payload_crc: encoded.crc,
         };
@@ -371,7 +225,14 @@ impl Engine {
         events.entries.push(StagedEntry {
             offset,
             len,
-            effect: Effect::Event(record),
+            effect: match encoded.withheld {
+                Some((kind, failed_at)) => Effect::Withheld {
+                    record,
+                    kind,
+                    failed_at,
+                },
+                None => Effect::Event(record),
+            },
             filtered_under,
         });
         *state.pending_bytes.entry(ingestor).or_default() += u64::from(len);

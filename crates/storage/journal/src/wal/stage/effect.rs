@@ -9,7 +9,7 @@ use crate::{
     EventOutcome, Fenced, SubscriptionError,
     wal::{format::EntryLocation, index::NewRecord},
 };
-use base::{Epoch, Holder, Millis, SpecDigest};
+use base::{Epoch, Holder, Millis, SpecDigest, letter_kind::LetterKind};
 
 pub(in crate::wal) type Reply = oneshot::Sender<Result<(), SubscriptionError>>;
 
@@ -20,6 +20,12 @@ pub(in crate::wal) type ClaimReply = oneshot::Sender<Result<Vec<Fenced>, Subscri
 #[derive(Debug)]
 pub(in crate::wal) enum Effect {
     Event(NewRecord),
+    /// A copy that is a dead letter from the start.
+    Withheld {
+        record: NewRecord,
+        kind: LetterKind,
+        failed_at: Millis,
+    },
     Amended(amend::Amendment),
     Spec {
         ingestor: u32,
@@ -66,7 +72,7 @@ pub(in crate::wal) enum MovedEntry {
     Key { position: u64 },
     DeadLetters { position: u64 },
     EmptiedLetters { position: u64 },
-    CancelledLetters { position: u64 },
+    CancelledLetters { position: u64, failed_at: Millis },
     Spec { digest: SpecDigest },
 }
 

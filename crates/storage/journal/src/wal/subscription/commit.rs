@@ -14,16 +14,15 @@ use crate::{
         format::{ENTRY_HEADER_LEN, EntryKind, EntryLocation},
         index::to_u64,
         read::{ReadResult, read_entries},
-        stage::{Effect, State, deferral::Urgency, shares::is_large},
+        stage::{Effect, deferral::Urgency, shares::is_large},
     },
 };
-use base::{Bucket, IngestorUid, Letter, Position, locks::FairGuard, planted};
-
-/// Upper bound for the bytes that the entry of a dead letter has beside its event, its reason and its message.
-const LETTER_OVERHEAD_BYTES: usize = 128;
+use base::{Bucket, IngestorUid, Position, letter_kind::LetterKind, locks::FairGuard, planted};
 
 /// Number of events of one call whose dead letters wait for a commit together.
 const PARALLEL_LETTERS: usize = 256;
+
+const NO_ROOM: &str = "dead letters fill the Ingestor's share of the journal: retry or cancel them";
 
 /// Result of an attempt to add outcomes of events to the next group commit.
 enum Staging {
@@ -34,23 +33,6 @@ enum Staging {
     RetryAfter(Arc<CommitResult>),
     /// The event was written again while it was read, perhaps with other headers.
     ReadAgain,
-}
-
-impl State {
-    /// Returns whether a copy that waits in a forward queue may become this dead letter. `None`: it doesn't wait.
-    pub(super) fn has_room_for_letter(
-        &self,
-        queue: &IngestorUid,
-        position: Position,
-        letter: &Letter,
-    ) -> Option<bool> {
-        let (index, pending) = (&self.index, &self.pending_letter_bytes);
-        let queue_id = index.ingestor_id(queue)?;
-        let copy = index.queued_event(queue_id, position.0)?;
-        let text_bytes = letter.reason.len() + letter.message.len() + LETTER_OVERHEAD_BYTES;
-        let bytes = u64::from(copy.location.len) + to_u64(text_bytes);
-        Some(index.has_room_for_letter(queue_id, bytes, pending))
-    }
 }
 
 impl WalSubscription {
@@ -142,7 +124,7 @@ impl WalSubscription {
     }
 
     /// Stores the outcome of one event, its dead letters and the event itself as one entry. Returns false without
-    /// storing anything if the event is no longer queued, is damaged on disk, or is a copy whose namespace lacks room.
+    /// storing anything if the event is no longer queued, is damaged on disk, or is a copy that lacks room.
     pub(super) async fn commit_dead_letters(
         &self,
         ingestor: &IngestorUid,
@@ -229,9 +211,14 @@ impl WalSubscription {
         if let Some(commit) = state.conflicting_commit(slice::from_ref(outcome)) {
             return Ok(Staging::RetryAfter(commit));
         }
-        let has_room = |it| state.has_room_for_letter(ingestor, outcome.position, it) == Some(true);
-        // The dead letters of a core must be stored, and evict others.
-        let lacks_room = self.is_forwarder && !outcome.letters.iter().all(has_room);
+        let has_room =
+            self.engine
+                .has_room_for_letters(&state, ingestor, outcome.position, &outcome.letters);
+        let lacks_room = has_room == Some(false);
+        // A core can't keep single events waiting, so it tries its whole commit again.
+        if lacks_room && !self.is_forwarder {
+            return Err(SubscriptionError::Disk(NO_ROOM.to_owned()));
+        }
         let queued = state.index.queued_event(ingestor_id, position);
         let Some(queued) = queued.filter(|_| !lacks_room) else {
             return Ok(Staging::NothingToStore);
@@ -252,8 +239,10 @@ impl WalSubscription {
         };
         let mut payload = Vec::with_capacity(event.len() + 1024);
         entry::put_dead_letters(&mut payload, &entry);
-        *state.pending_letter_bytes.entry(ingestor_id).or_default() +=
-            to_u64(ENTRY_HEADER_LEN + payload.len());
+        if LetterKind::of(&outcome.letters).is_owed() {
+            *state.pending_owed_bytes.entry(ingestor_id).or_default() +=
+                to_u64(ENTRY_HEADER_LEN + payload.len());
+        }
         let (reply, answer) = oneshot::channel();
         let effect = Effect::DeadLetters {
             ingestor: ingestor_id,

@@ -25,7 +25,7 @@ use crate::{
         engine::{Engine, lock},
         entry::{StoredEvent, single_item_counts},
         fan_out::WalFanOut,
-        index::{letter_notes::DiscardLimit, queue::QueuedEvent, to_u64},
+        index::{letter_notes::DiscardLimit, queue::QueuedEvent},
         read::{EntrySource, ReadResult, read_copies, run_blocking},
         stage::deferral::Urgency,
     },
@@ -185,26 +185,6 @@ impl WalForwardQueues {
         })
     }
 
-    fn surplus(&self, queue: &QueueId, parts: NonZeroUsize, limit: usize) -> Vec<Position> {
-        let engine = &self.subscription.engine;
-        lock(&self.spare_room).surplus(engine, queue, parts, limit)
-    }
-
-    async fn drop_surplus(
-        &self,
-        queue: &QueueId,
-        parts: NonZeroUsize,
-    ) -> Result<u64, SubscriptionError> {
-        let positions = self.surplus(queue, parts, DISCARD_BATCH);
-        let count = to_u64(positions.len());
-        let dropped = |position| outcome(position, OutcomeKind::Filtered, Vec::new());
-        let outcomes = positions.into_iter().map(dropped).collect();
-        self.subscription
-            .commit_outcomes(queue.clone(), outcomes, Urgency::AtOnce)
-            .await?;
-        Ok(count)
-    }
-
     /// Also waits for a write that another caller has begun.
     async fn save_notes(&self) -> Result<(), SubscriptionError> {
         let engine = Arc::clone(&self.subscription.engine);
@@ -358,8 +338,8 @@ impl ForwardQueues for WalForwardQueues {
     }
 
     fn lacks_room_for_letter(&self, queue: &QueueId, position: Position, letter: &Letter) -> bool {
-        let state = self.subscription.engine.state();
-        state.has_room_for_letter(queue, position, letter) == Some(false)
+        let (engine, letters) = (&self.subscription.engine, std::slice::from_ref(letter));
+        engine.has_room_for_letters(&engine.state(), queue, position, letters) == Some(false)
     }
 
     fn wait_for_large_turn<'a>(&'a self, queue: &'a QueueId) -> BoxFuture<'a, Option<FairGuard>> {
@@ -397,6 +377,14 @@ impl ForwardQueues for WalForwardQueues {
         remark: &'a str,
     ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
         cancel::cancel_letter(&self.subscription.engine, position.0, remark).boxed()
+    }
+
+    fn unhandled_copies(&self, own: Position) -> Vec<LetterId> {
+        self.subscription
+            .engine
+            .state()
+            .index
+            .unhandled_copies(own.0)
     }
 
     fn is_replayed(&self, position: Position) -> Option<bool> {

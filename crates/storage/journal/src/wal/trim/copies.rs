@@ -172,13 +172,12 @@ impl State {
         if indexed.location != location {
             return None;
         }
-        let entry = entry::read_dead_letters(payload)?;
+        let entry = entry::read_dead_letters(payload)?.into_replacement();
         let marked = entry.letters.into_iter().map(|(letter, _)| {
             let replayed = indexed.replay_marks.contains(&(letter.index, true));
             (letter, replayed)
         });
         let copy = DeadLetterEntry {
-            epoch: None,
             letters: marked.collect(),
             ..entry
         };

@@ -1,8 +1,13 @@
 //! Tests that namespaces share the room for dead letters, and that discarded ones stay away.
 
+mod keeping;
+
 use std::time::Duration;
 
-use base::testing::clock::ManualClock;
+use base::{
+    letter_kind::{NO_ROOM_FOR_FINDING, NOT_SHARED},
+    testing::clock::ManualClock,
+};
 use serde_json::json;
 use zen_fabric_journal::{
     EventOutcome, ItemCounts, OutcomeKind, Subscription, forward::LetterCounts,
@@ -20,6 +25,7 @@ struct Teams {
     core: Arc<dyn Subscription>,
     disk: SimDisk,
     clock: Arc<ManualClock>,
+    options: Options,
 }
 
 fn id(text: &str) -> IngestorUid {
@@ -35,17 +41,21 @@ fn spec_of(id: &IngestorUid) -> Arc<str> {
 
 impl Teams {
     fn new() -> Self {
-        Self::open(SimDisk::new(1), Arc::new(clock()))
+        Self::with(options())
     }
 
-    fn open(disk: SimDisk, clock: Arc<ManualClock>) -> Self {
+    fn with(options: Options) -> Self {
         let options = Options {
             letter_bytes: LETTER_BYTES,
-            ..options()
+            ..options
         };
+        Self::open(SimDisk::new(1), Arc::new(clock()), options)
+    }
+
+    fn open(disk: SimDisk, clock: Arc<ManualClock>, options: Options) -> Self {
         let wal = Wal::open_manual(
             Arc::new(disk.clone()),
-            options,
+            options.clone(),
             Arc::<ManualClock>::clone(&clock),
             7,
         )
@@ -60,6 +70,7 @@ impl Teams {
             core,
             disk,
             clock,
+            options,
         }
     }
 
@@ -69,10 +80,11 @@ impl Teams {
             core,
             disk,
             clock,
+            options,
         } = self;
         journal.drive(journal.queues.save_letter_counts()).unwrap();
         drop((core, journal));
-        Self::open(disk, clock)
+        Self::open(disk, clock, options)
     }
 
     fn append(&self, queue: &IngestorUid) -> Position {
@@ -85,13 +97,31 @@ impl Teams {
         accepted(self.journal.drive(wal.append(event))).position
     }
 
-    /// Makes dead letters in an Ingestor or a forward queue, and returns how many were stored.
     fn fail(&self, queue: &str, count: usize) -> usize {
+        self.fail_as("Why", queue, count)
+    }
+
+    /// Makes dead letters that lie in the pool: of removed subscribers in a queue, and otherwise of findings.
+    fn pool(&self, queue: &str, count: usize) -> usize {
+        let is_queue = queue.contains('/');
+        self.fail_as(
+            if is_queue {
+                NOT_SHARED
+            } else {
+                NO_ROOM_FOR_FINDING
+            },
+            queue,
+            count,
+        )
+    }
+
+    /// Makes dead letters in an Ingestor or a forward queue, and returns how many were stored.
+    fn fail_as(&self, reason: &str, queue: &str, count: usize) -> usize {
         let queue = id(queue);
         let fail_one = |_: &usize| {
             let letter = Letter {
                 index: 0,
-                reason: "Why".into(),
+                reason: reason.into(),
                 message: "so".into(),
             };
             let position = self.append(&queue);
@@ -139,9 +169,9 @@ impl Teams {
 #[test]
 fn a_flood_evicts_only_its_own_namespace_and_each_eviction_counts_once() {
     let mut teams = Teams::new();
-    assert_eq!(teams.fail("shop/billing", 5), 5);
-    teams.fail("quiet", 3);
-    teams.fail("flood", 100);
+    assert_eq!(teams.pool("shop/billing", 5), 5);
+    teams.pool("quiet", 3);
+    teams.pool("flood", 100);
     for _ in 0..2 {
         assert_eq!(teams.kept_and_evicted("shop/billing"), (5, 0));
         assert_eq!(teams.kept_and_evicted("quiet"), (3, 0));
@@ -152,33 +182,33 @@ fn a_flood_evicts_only_its_own_namespace_and_each_eviction_counts_once() {
         );
         teams = teams.restart();
     }
-    assert_eq!(teams.fail("late/billing", 2), 2, "the flood makes room");
+    assert_eq!(teams.pool("late/billing", 2), 2, "the flood makes room");
     assert_eq!(teams.kept_and_evicted("quiet"), (3, 0));
 }
 
 #[test]
-fn forwarded_dead_letters_count_when_the_largest_namespace_is_chosen() {
+fn shared_dead_letters_count_when_the_largest_namespace_is_chosen() {
     let teams = Teams::new();
-    assert_eq!(teams.fail("shop/billing", 9), 9);
-    teams.fail("quiet", 8);
-    teams.fail("shop", 50);
+    assert_eq!(teams.pool("shop/billing", 9), 9);
+    teams.pool("quiet", 8);
+    teams.pool("shop", 50);
     assert_eq!(teams.kept_and_evicted("quiet"), (8, 0));
     assert_eq!(teams.kept_and_evicted("shop/billing"), (9, 0));
 
     let teams = Teams::new();
-    teams.fail("shop", 50);
+    teams.pool("shop", 50);
     assert_eq!(
-        teams.fail("shop/billing", 5),
+        teams.pool("shop/billing", 5),
         5,
-        "its own of the mapping make room"
+        "its own findings make room"
     );
 }
 
 #[test]
-fn forwarded_events_of_a_namespace_take_half_of_the_room_that_is_left() {
+fn shared_events_of_a_namespace_take_half_of_the_room_that_is_left() {
     let teams = Teams::new();
-    teams.fail("quiet", 1);
-    let stored = ["a/one", "a/two", "b/one", "c/one"].map(|queue| teams.fail(queue, 30));
+    teams.pool("quiet", 1);
+    let stored = ["a/one", "a/two", "b/one", "c/one"].map(|queue| teams.pool(queue, 30));
     assert_eq!(stored, [9, 0, 5, 2]);
     assert_eq!(teams.journal.wal.stats().letters_evicted, 0);
 }
@@ -238,7 +268,11 @@ fn dead_letters_know_their_owner_long_after_it_is_deleted() {
     }
     let teams = teams.restart();
     assert_eq!(teams.journal.queues.spec(&billing), Some(spec_of(&billing)));
-    teams.clock.advance(Duration::from_hours(7 * 24));
+    teams.clock.advance(Duration::from_hours(30 * 24));
+    let teams = teams.restart();
+    assert_eq!(teams.journal.queues.spec(&billing), Some(spec_of(&billing)));
+    teams.cancel_all("shop/billing");
+    teams.pass_days(8);
     assert_eq!(teams.restart().journal.queues.spec(&billing), None);
 }
 

@@ -79,7 +79,11 @@ fn stage_cancelled(
 ) -> Option<Arc<CommitResult>> {
     let indexed = state.index.dead_letters.get(&position);
     let indexed = indexed.filter(|it| it.location == from)?;
-    let stored = entry::read_dead_letters(payload)?;
+    let stored = entry::read_dead_letters(payload)?.into_replacement();
+    // Its week begins now, so that a mistake can be undone. But it doesn't outlast an age that the user has set.
+    let (age, week) = (engine.options.letter_age, engine.options.handled_letter_age);
+    let waited = engine.clock.now().since(stored.failed_at);
+    let failed_at = stored.failed_at.plus(waited.min(age.saturating_sub(week)));
     let cancelled = stored.letters.into_iter().map(|(letter, _)| {
         let Letter {
             index,
@@ -94,13 +98,16 @@ fn stage_cancelled(
         (letter, indexed.replay_marks.contains(&(index, true)))
     });
     let replacement = DeadLetterEntry {
-        epoch: None,
+        failed_at,
         letters: cancelled.collect(),
         ..stored
     };
     let mut encoded = Vec::with_capacity(payload.len());
     entry::put_dead_letters(&mut encoded, &replacement);
-    let kind = MovedEntry::CancelledLetters { position };
+    let kind = MovedEntry::CancelledLetters {
+        position,
+        failed_at,
+    };
     let effect = Effect::Moved { from, kind };
     Some(engine.stage_control(state, EntryKind::DeadLetters, position, &encoded, effect))
 }

@@ -9,7 +9,15 @@ use std::{
     time::Duration,
 };
 
-use crate::wal::{engine::Engine, index::to_u64, stage::State};
+use super::{DISCARD_BATCH, WalForwardQueues, outcome};
+use crate::{
+    OutcomeKind, SubscriptionError,
+    wal::{
+        engine::{Engine, lock},
+        index::to_u64,
+        stage::{State, deferral::Urgency},
+    },
+};
 use base::{Position, QueueId};
 
 /// Age below which an event isn't dropped for the sake of other queues. A Destination that keeps up has none older,
@@ -20,6 +28,52 @@ const MIN_DROP_AGE: Duration = Duration::from_secs(2);
 pub(super) struct SpareRoom {
     /// By the queue's number in the index.
     allowed_bytes: HashMap<u32, u64>,
+}
+
+/// What a queue must drop to fit into its part.
+#[derive(Debug, Default)]
+pub(super) struct Surplus {
+    /// Room in the share that its oldest dead letters must free.
+    letter_bytes: u64,
+    events: Vec<Position>,
+}
+
+impl Surplus {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.letter_bytes == 0 && self.events.is_empty()
+    }
+}
+
+impl WalForwardQueues {
+    pub(super) fn surplus(&self, queue: &QueueId, parts: NonZeroUsize, limit: usize) -> Surplus {
+        let engine = &self.subscription.engine;
+        lock(&self.spare_room).surplus(engine, queue, parts, limit)
+    }
+
+    /// Returns the number of waiting events that it has dropped.
+    pub(super) async fn drop_surplus(
+        &self,
+        queue: &QueueId,
+        parts: NonZeroUsize,
+    ) -> Result<u64, SubscriptionError> {
+        let (engine, surplus) = (
+            &self.subscription.engine,
+            self.surplus(queue, parts, DISCARD_BATCH),
+        );
+        {
+            let index = &mut engine.state().index;
+            if let Some(id) = index.ingestor_id(queue) {
+                index.drop_oldest_failed(id, surplus.letter_bytes, engine.clock.now());
+            }
+        }
+        let count = to_u64(surplus.events.len());
+        let dropped = |position| outcome(position, OutcomeKind::Filtered, Vec::new());
+        let outcomes = surplus.events.into_iter().map(dropped).collect();
+        self.subscription
+            .commit_outcomes(queue.clone(), outcomes, Urgency::AtOnce)
+            .await?;
+        Ok(count)
+    }
 }
 
 impl SpareRoom {
@@ -38,14 +92,14 @@ impl SpareRoom {
         for (ingestor, queues) in &by_ingestor {
             let kept = state
                 .share_bytes(*ingestor)
-                .saturating_sub(backlog_bytes(state, queues));
+                .saturating_sub(held_bytes(state, queues));
             // The last quarter takes the events that come until the next division.
             let budget = options.share_bytes.saturating_sub(kept) / 4 * 3;
             room.limit_together(state, queues, budget);
         }
         let sizes: Vec<_> = by_namespace
             .values()
-            .map(|it| backlog_bytes(state, it))
+            .map(|it| held_bytes(state, it))
             .collect();
         let journal_bytes = options.max_live_bytes();
         let kept = state.live_bytes().saturating_sub(sizes.iter().sum());
@@ -65,13 +119,13 @@ impl SpareRoom {
         queues.retain(|id| state.index.is_of_subscriber(*id));
         let Some(first) = queues.first() else { return };
         let held = state.held_by_subscribers_beside(*first);
-        let kept = held.saturating_sub(backlog_bytes(state, &queues));
+        let kept = held.saturating_sub(held_bytes(state, &queues));
         let room = engine.subscribers_room(state, held).saturating_sub(kept);
         self.limit_together(state, &queues, room / 2);
     }
 
     fn limit_together(&mut self, state: &State, queues: &[u32], budget: u64) {
-        let sizes = queues.iter().map(|id| state.backlog_bytes(*id));
+        let sizes = queues.iter().map(|id| state.held_bytes(*id));
         let cap = common_cap(sizes.collect(), budget);
         for id in queues {
             let allowed = self.allowed_bytes.entry(*id).or_insert(cap);
@@ -79,22 +133,24 @@ impl SpareRoom {
         }
     }
 
-    /// Returns up to `limit` of the oldest events without which a queue fits into its part.
-    pub(super) fn surplus(
+    /// Returns the dead letters, and up to `limit` of the oldest events, without which a queue fits into its part.
+    fn surplus(
         &self,
         engine: &Engine,
         queue: &QueueId,
         parts: NonZeroUsize,
         limit: usize,
-    ) -> Vec<Position> {
+    ) -> Surplus {
         let part_bytes = engine.options.share_bytes / 2 / to_u64(parts.get());
         let (now, index) = (engine.clock.now(), &engine.state().index);
         let id = index.ingestor_id(queue);
         let Some((id, known)) = id.and_then(|id| Some((id, index.ingestor(id)?))) else {
-            return Vec::new();
+            return Surplus::default();
         };
         let allowed_bytes = self.allowed_bytes.get(&id).copied().unwrap_or(u64::MAX);
         let mut bytes = known.tally.backlog_bytes;
+        let failed_bytes = index.failed_bytes(id);
+        let excess = (bytes + failed_bytes).saturating_sub(part_bytes.min(allowed_bytes));
         let all_but_newest = known.queue.len().saturating_sub(1);
         let mut positions = Vec::new();
         for event in known.queue.iter_after(None).take(all_but_newest.min(limit)) {
@@ -105,12 +161,15 @@ impl SpareRoom {
             bytes = bytes.saturating_sub(event.location.len.into());
             positions.push(Position(event.position));
         }
-        positions
+        Surplus {
+            letter_bytes: excess.min(failed_bytes),
+            events: positions,
+        }
     }
 }
 
-fn backlog_bytes(state: &State, queues: &[u32]) -> u64 {
-    queues.iter().map(|id| state.backlog_bytes(*id)).sum()
+fn held_bytes(state: &State, queues: &[u32]) -> u64 {
+    queues.iter().map(|id| state.held_bytes(*id)).sum()
 }
 
 /// Returns the bytes that the `dropping` queues of one namespace can hold before [`Engine::is_reserved_for_others`]
@@ -118,8 +177,8 @@ fn backlog_bytes(state: &State, queues: &[u32]) -> u64 {
 fn namespace_room(state: &State, dropping: &[u32], journal_bytes: u64) -> u64 {
     let tenants = &state.index.tenants;
     let all_queues = dropping.first().map(|id| tenants.in_same_tenant(*id));
-    let used = backlog_bytes(state, all_queues.unwrap_or_default());
-    let droppable = backlog_bytes(state, dropping);
+    let used = held_bytes(state, all_queues.unwrap_or_default());
+    let droppable = held_bytes(state, dropping);
     let kept = used.saturating_sub(droppable);
     let spare = (journal_bytes + droppable).saturating_sub(state.live_bytes());
     let fair_part = journal_bytes / to_u64(tenants.len().max(1));
