@@ -33,7 +33,8 @@ impl Shop {
         let entries = fs::read_dir(self.data().join("history")).unwrap().flatten();
         entries
             .filter(|it| {
-                it.path().extension().is_some() && it.metadata().is_ok_and(|it| it.len() > 0)
+                it.path().extension() == Some("attempts".as_ref())
+                    && it.metadata().is_ok_and(|it| it.len() > 0)
             })
             .count()
     }
