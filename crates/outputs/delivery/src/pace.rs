@@ -6,6 +6,8 @@
 //! | *refusal*: no or a broken connection, 429, or a quick 502 to 504 | the service sheds load | `spacing` |
 //! | *rejection*: any other status | the service works, but not for this event | only its queue slows down |
 //!
+//! Cloudflare reports a failing origin with 520 to 527 and 530, which count like 502 throughout.
+//!
 //! Five late failures or refusals in a row are an outage. `holds` keep an event that crashes the service away from it.
 
 mod diagnosis;
@@ -53,7 +55,7 @@ pub enum Outcome {
     Rejected,
     /// The status 429.
     RateLimited,
-    /// The status 502, 503 or 504, or a response that isn't HTTP/1.1.
+    /// The status 502, 503 or 504, one of Cloudflare's for a failing origin, or a response that isn't HTTP/1.1.
     Unavailable,
     TimedOut,
     /// The connection ended after the request was written.
@@ -67,7 +69,7 @@ impl Outcome {
         match status {
             200..=299 => Self::Success,
             429 => Self::RateLimited,
-            502..=504 => Self::Unavailable,
+            502..=504 | 520..=527 | 530 => Self::Unavailable,
             _ => Self::Rejected,
         }
     }

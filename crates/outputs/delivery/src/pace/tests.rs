@@ -266,3 +266,10 @@ fn a_service_that_keeps_crashing_is_not_taken_for_a_limiter() {
         Some(Diagnosis::Down { lasted })
     );
 }
+
+#[test]
+fn a_proxys_statuses_for_a_failing_origin_speak_of_the_service() {
+    let unavailable = (100..1_000).filter(|it| Outcome::of_status(*it) == Unavailable);
+    let of_cloudflare = (520..=527).chain([530]);
+    assert!(unavailable.eq((502..=504).chain(of_cloudflare)));
+}
