@@ -25,8 +25,12 @@ pub(super) fn rewrite(args: impl IntoIterator<Item = OsString>) -> Vec<OsString>
         match arg.to_str() {
             Some("--dry-run=client" | "--dry-run=server") => line.push("--dry-run".into()),
             Some("--dry-run=none") => {}
-            Some(text) if follows_describe && let Some(id) = text.strip_prefix("event/") => {
-                line.extend(["event".into(), id.into()]);
+            Some(text)
+                if follows_describe
+                    && let Some((kind @ ("event" | "destination"), name)) =
+                        text.split_once('/') =>
+            {
+                line.extend([kind.into(), name.into()]);
             }
             Some(_) | None => line.push(arg),
         }
@@ -61,6 +65,7 @@ mod tests {
             ("z describe -n a event/1", "z describe event 1 -n a"),
             ("z describe event/evt_1", "z describe event evt_1"),
             ("z describe event event/1", "z describe event event/1"),
+            ("z describe destination/a", "z describe destination a"),
             ("z --help", "z --help"),
         ] {
             assert_eq!(

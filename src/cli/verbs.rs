@@ -10,7 +10,7 @@ use operate::{
 pub(super) enum Verb {
     /// List events and what became of them: get events
     Get(Box<get::Args>),
-    /// Show an event's payload, attempts and responses: describe event ID
+    /// Show an event with its attempts, or a Destination's last refusal
     Describe(Box<describe::Args>),
     /// Deliver waiting or failed events now, with the same webhook-id
     Retry(Box<change::RetryArgs>),

@@ -35,6 +35,7 @@ impl JournalRoutes {
             recent: handle.recent(),
             taps: handle.taps(),
             failed_attempts: handle.failed_attempts(),
+            last_refusals: handle.last_refusals(),
             dead_letters: journal.dead_letters(),
             purging: journal.purging(),
             outside: Arc::<ServedJournal>::clone(journal),

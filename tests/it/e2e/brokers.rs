@@ -352,8 +352,12 @@ async fn nats_gets_requests_over_tls_and_its_refusals_are_explained() {
     .await;
     shop.until_not_ready("wrong", "ReceiverRefuses", "authorization violation")
         .await;
-    shop.until_not_ready("guest", "ReceiverRefuses", "Publish to")
+    shop.until_not_ready("guest", "ReceiverRefuses", "permissions violation")
         .await;
+    let described = shop.dev.run("describe destination guest -n shop", "").await;
+    described.prints(0, "Publish to");
+    let guest = shop.api::<Destination>().await.get("guest").await.unwrap();
+    assert!(!json!(guest).to_string().contains("Publish to"));
     shop.until_not_ready("no-ca", "Unreachable", "certificate")
         .await;
     nats.create("hooks", Topic::default()).await.unwrap();

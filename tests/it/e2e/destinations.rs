@@ -277,6 +277,53 @@ async fn dead_receiver_is_reported_after_takeover() {
 }
 
 #[tokio::test]
+async fn an_outage_keeps_its_beginning_through_a_suspension() {
+    let (_dir, dev) = Dev::fresh(&["--replicas=1"]).await;
+    let receiver = Receiver::new();
+    receiver.answer_with(StatusCode::SERVICE_UNAVAILABLE);
+    create(&dev, "hook", json!({ "webhook": { "url": receiver.url } })).await;
+    observe(&dev, "first", "info").await;
+    let before = until_ready_says(&dev, "hook", "False ReceiverFails").await;
+    dev.run("suspend demo/hook", "").await.ok();
+    until_ready_says(&dev, "hook", "True Disabled").await;
+    dev.run("resume demo/hook", "").await.ok();
+    let after = until_ready_says(&dev, "hook", "False ReceiverFails").await;
+    assert!(behind_since(&before).is_some());
+    assert_eq!(behind_since(&after), behind_since(&before));
+}
+
+#[tokio::test]
+async fn slacks_200_with_an_error_or_a_page_is_a_failure() {
+    let (_dir, dev) = Dev::fresh(&["--replicas=2"]).await;
+    let slack = Receiver::new();
+    let refusal = r#"{"ok":false,"error":"not_authed","text":"ann@example.com"}"#;
+    slack.recorder.answer_with(move |_| refusal);
+    create_secret(&dev, "chat", &slack.url).await;
+    create(
+        &dev,
+        "chat",
+        json!({ "slack": { "secretRef": { "name": "chat" } } }),
+    )
+    .await;
+    observe(&dev, "first", "high").await;
+    let status = until_ready_says(&dev, "chat", "answered 200 with the error not_authed").await;
+    assert_eq!(
+        (status.sent, &*status.conditions[1].reason),
+        (0, "ReceiverRefuses")
+    );
+    assert!(!format!("{status:?}").contains("ann@"));
+    dev.run("describe destination demo/chat", "")
+        .await
+        .prints(0, refusal);
+
+    slack.recorder.answer_with(|_| "<!DOCTYPE html>");
+    let status = until_ready_says(&dev, "chat", "answered 200, but hasn't posted").await;
+    assert_eq!(status.sent, 0);
+    slack.recorder.answer_with(|_| axum::response::Html("ok"));
+    until_sent(&dev, "chat", 1).await;
+}
+
+#[tokio::test]
 async fn chat_needs_secret_and_gets_digests() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new();

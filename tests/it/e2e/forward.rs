@@ -17,6 +17,7 @@ mod paced;
 mod payloads;
 mod repairs;
 mod replies;
+mod responses;
 mod restored;
 mod saturated;
 mod senders;
@@ -267,6 +268,17 @@ impl Shop {
         .await
     }
 
+    /// Returns what `describe destination` knows of the last refusal, once there is one.
+    async fn last_refusal(&self, name: &str) -> Value {
+        let line = format!("describe destination {name} -n shop -o json");
+        found(&line, async || {
+            let shown = self.dev.run(&line, "").await.ok();
+            let mut shown: Value = serde_json::from_str(&shown).unwrap();
+            Some(shown["lastRefusal"].take()).filter(|it| !it.is_null())
+        })
+        .await
+    }
+
     async fn until_metric(&self, line: &str) {
         eventually(line, async || {
             self.dev.process.ask("/metrics").await.text().contains(line)
@@ -444,7 +456,7 @@ async fn an_outage_shows_everywhere_and_loses_nothing_even_if_the_gateway_is_kil
         .await;
     assert_contains(
         &message,
-        "ReceiverFails: 500 Internal Server Error: out of order",
+        "ReceiverFails: 500 Internal Server Error. `zen-fabric describe destination fails -n shop`",
     );
     shop.until_entry("fails", |entry| entry.backlog == 50).await;
     let status = shop.until_destination("fails", "ReceiverFails", 0).await;

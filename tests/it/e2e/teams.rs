@@ -5,6 +5,7 @@ mod commands;
 mod dev;
 mod laptop;
 mod network;
+mod responses;
 mod routes;
 mod sessions;
 mod shared;
@@ -58,6 +59,21 @@ async fn a_team_erases_at_all_gateways() {
     }
     let world = World::start().await;
     verbs::only_the_level_erase_erases_and_only_its_own(&world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-ignored"]
+async fn a_viewer_sees_no_text_of_a_response() {
+    if network::run_in_own_namespace("e2e::teams::a_viewer_sees_no_text_of_a_response") {
+        return;
+    }
+    let mut world = World::start().await;
+    let core = world.start_core();
+    responses::let_every_kind_of_delivery_fail(&world).await;
+    responses::the_level_payloads_sees_them(&world).await;
+    responses::no_object_or_log_has_them(&world, &core).await;
+    responses::no_route_has_them(&world).await;
+    responses::no_command_prints_them(&world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -36,7 +36,9 @@ use ops::{
         CoverageAnswer, CoverageRequest, DELETED_UID_QUERY, ERASABLE_QUERY, EraseAnswer,
         EraseRequest, PurgeAnswer, PurgeRequest,
     },
-    histories, recovery,
+    histories,
+    last_refusals::ShownRefusal,
+    recovery,
     undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest},
 };
 
@@ -320,6 +322,12 @@ impl Client {
     /// Erases the histories that no Ingestor keeps any more, and returns their size in bytes.
     pub async fn erase_removed_history(&self) -> Result<u64, Error> {
         self.post("/history/erase", &()).await
+    }
+
+    /// Returns the last refusal of each Destination in this client's namespace.
+    pub async fn last_refusals(&self) -> Result<Vec<ShownRefusal>, Error> {
+        let path = self.team_path("refusals").unwrap_or_default();
+        self.request(Method::GET, &path, None).await
     }
 
     /// Asks for the last hour's traffic of this client's namespace. `T` has the fields that the caller needs.

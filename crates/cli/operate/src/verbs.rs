@@ -1,4 +1,4 @@
-//! The commands for a namespace's events: `get events`, `describe event`, `retry`, `resend`, `cancel`, `erase`,
+//! The commands for a namespace's events: `get events`, `describe`, `retry`, `resend`, `cancel`, `erase`,
 //! `suspend` and `resume` (ADR 0050).
 //!
 //! ```text
@@ -14,6 +14,7 @@ pub mod get;
 mod histories;
 mod ingestors;
 mod journals;
+mod last_refusal;
 mod lookup;
 mod merged;
 mod newest_first;

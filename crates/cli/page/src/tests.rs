@@ -235,6 +235,7 @@ fn most_urgent_need_comes_first() {
         client: "10.4.7.19".to_owned(),
         request_id: String::new(),
         detail: "its signature is wrong".to_owned(),
+        counters: Vec::new(),
     };
     let tally = |accepted| Tally {
         backlog: 240,

@@ -50,6 +50,10 @@ impl Handle {
         let control = ControlLoop::new(Arc::clone(shared), ready_gate.clone(), &url, registrar);
         tasks.spawn("gateway-control", control.run());
         placement_watch::start(shared, process)?;
+        let allowed = outbound::AllowedReceivers {
+            networks: options.receivers.clone(),
+            own_services: shared.own_services.clone(),
+        };
         Ok(Self {
             address,
             url,
@@ -62,10 +66,7 @@ impl Handle {
                 Arc::clone(&process.clock),
                 tasks.clone(),
                 &options.fetch,
-                outbound::AllowedReceivers {
-                    networks: options.receivers.clone(),
-                    own_services: shared.own_services.clone(),
-                },
+                (allowed, local.last_refusals()),
                 (
                     Arc::clone(&shared.intake.regions.own_name),
                     shared.intake.regions.cluster_name.clone(),

@@ -175,6 +175,12 @@ impl JournalHandle {
         Arc::clone(&self.journal.failed_attempts)
     }
 
+    /// Returns the last refusals of Destinations, which all journals of the gateway share.
+    #[must_use]
+    pub fn last_refusals(&self) -> Arc<ops::last_refusals::LastRefusals> {
+        Arc::clone(&self.journal.pools.forwarding.last_refusals)
+    }
+
     /// Returns the part that takes the shares of rate limits, and the bounds of ordered queues.
     #[must_use]
     pub fn paced(&self) -> Option<Arc<dyn Paced>> {

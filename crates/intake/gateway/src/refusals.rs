@@ -3,10 +3,14 @@
 //! However many come, the log gets one line every ten seconds for each reason, and says how many had none.
 
 use core::net::IpAddr;
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
+    time::Duration,
+};
 
 use base::Millis;
-use journal::facts::RefusedRequests;
+use journal::facts::{RefusalCounter, RefusedRequests};
 
 /// Minimum time between two log lines about requests that the same endpoint refused for the same reason.
 pub(super) const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -33,8 +37,10 @@ pub(super) struct RefusalLog {
 
 #[derive(Debug)]
 struct RefusalsOfReason {
-    /// Count of the refused requests, and details of the last one. Its `client` is filled in only for a report.
+    /// Count of the refused requests, and details of the last one. Only a report gets `client` and `counters`.
     report: RefusedRequests,
+    /// A hash of the first request, by which a core tells this count from that of another gateway or start.
+    counter_id: u64,
     last_client: IpAddr,
     /// Time of the last log line about requests that were refused for this reason, since the gateway's start.
     last_logged: Option<Duration>,
@@ -82,6 +88,11 @@ impl RefusalLog {
         self.entries
             .entry(reason)
             .or_insert_with(|| RefusalsOfReason {
+                counter_id: BuildHasherDefault::<DefaultHasher>::new().hash_one((
+                    refused.at.0,
+                    refused.client,
+                    refused.request_id,
+                )),
                 last_client: refused.client,
                 report: RefusedRequests {
                     reason: reason.into(),
@@ -90,6 +101,7 @@ impl RefusalLog {
                     client: String::new(),
                     request_id: String::new(),
                     detail: String::new(),
+                    counters: Vec::new(),
                 },
                 last_logged: None,
                 unlogged: 0,
@@ -129,6 +141,10 @@ impl RefusalsOfReason {
     fn to_report(&self) -> RefusedRequests {
         RefusedRequests {
             client: self.last_client.to_string(),
+            counters: vec![RefusalCounter {
+                id: self.counter_id,
+                count: self.report.count,
+            }],
             ..self.report.clone()
         }
     }

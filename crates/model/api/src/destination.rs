@@ -38,7 +38,7 @@ const MAX_URL: usize = 2_048;
 /// Pattern of a URL without a user or a fragment.
 const URL_PATTERN: &str = "^https?://[^/?#@ ]+([/?][^# ]*)?$";
 
-/// Maximum length of a receiver's answer in the status of a Destination, in characters. Longer answers are cut.
+/// Number of characters that a gateway keeps of a receiver's answer.
 pub const ANSWER: usize = 200;
 
 /// Maximum length of the error of a Destination's `when` in its status, in characters. Longer errors are cut.
@@ -391,7 +391,7 @@ pub struct Refusals {
     /// Last refused Observation, as `namespace/name`.
     #[schemars(length(max = MAX_OBSERVATION_NAME))]
     pub last: String,
-    /// The receiver's answer to the last refused Observation.
+    /// Why the last Observation was skipped, such as the receiver's HTTP status. It has no text of a response.
     #[schemars(length(max = 2 * ANSWER))]
     pub answer: String,
     /// When the last refused Observation was skipped.

@@ -59,7 +59,7 @@ pub use recipes::{
     HmacAlgorithm, HmacAuth, HmacEncoding, KeyEncoding, PublicKeyAlgorithm, PublicKeyAuth,
     Separator, TimestampFormat,
 };
-pub use refused::{REFUSED_MESSAGE, RefusedRequests};
+pub use refused::{CountedRefusals, REFUSAL_COUNTERS, REFUSED_MESSAGE, RefusedRequests};
 pub use register::{
     HOOK_HEALTHY, HOOK_SECRET, HOOK_TOKEN, HookProvider, ProjectHook, Register, RegistrationStatus,
     RepositoryHook, hook_reasons, is_hook_secret, without_hook_token,

@@ -234,7 +234,7 @@ async fn advertised_unreachable(cluster: &Kafka) -> Error {
                 .collect();
             addresses.join(",")
         }
-        Err(error) => error.to_string(),
+        Err(error) => return describe(ErrorKind::AdvertisedUnreachable, &error),
     };
     ErrorKind::AdvertisedUnreachable.with(detail)
 }
@@ -246,7 +246,7 @@ fn check_stored(record: &RecordMetadata) -> Result<(), Error> {
         return Ok(());
     }
     let detail = format!(
-        "the answer ({:?}) has no offset, so nothing shows that the event is stored",
+        "the answer {:?} has no offset, so nothing shows that the event is stored",
         record.delivery
     );
     Err(ErrorKind::Other.with(detail))
@@ -326,13 +326,48 @@ impl From<KrafkaError> for Error {
             (KrafkaError::Network(_) | KrafkaError::Timeout { .. }, _) => ErrorKind::Unreachable,
             _ => ErrorKind::Other,
         };
-        kind.with(error)
+        describe(kind, &error)
     }
+}
+
+/// Keeps krafka's text out of the error's `detail` wherever Kafka may have written a part of it.
+fn describe(kind: ErrorKind, error: &KrafkaError) -> Error {
+    let is_local = kind == ErrorKind::Unreachable
+        || matches!(
+            error,
+            KrafkaError::Network(_) | KrafkaError::Timeout { .. } | KrafkaError::Config { .. }
+        );
+    if is_local {
+        return kind.with(error);
+    }
+    let detail = if let Some(code) = code(error) {
+        format!("{code:?}")
+    } else if let KrafkaError::DeliveryTimeout { message, .. } = error {
+        let last_error = message.split_once("broker error: ").map(|(_, rest)| rest);
+        let last_code = last_error.and_then(|it| it.split(' ').next());
+        last_code.unwrap_or("delivery timed out").to_owned()
+    } else if matches!(error, KrafkaError::Auth { .. }) {
+        "authentication error".to_owned()
+    } else {
+        String::new()
+    };
+    kind.with(detail).quoting(error)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_code_of_kafkas_answer_is_a_detail() {
+        let answer = || KrafkaError::broker(ErrorCode::InvalidRecord, "no customer ann");
+        let last = format!("40 s; last error: {}", answer());
+        for error in [answer(), KrafkaError::delivery_timeout(true, last)] {
+            let error = Error::from(error);
+            assert_eq!(error.detail, "InvalidRecord");
+            assert!(error.quote.unwrap().expose().ends_with("no customer ann"));
+        }
+    }
 
     #[test]
     fn a_timeout_is_judged_by_its_last_error() {

@@ -15,7 +15,7 @@ use secrecy::SecretString;
 pub use self::tls::Tls;
 use self::{kafka::KafkaClient, nats::NatsClient};
 use api::destination::{Compression, SaslMechanism};
-use base::PackedEvent;
+use base::{PackedEvent, quote::Quote};
 
 /// Name under which brokers list our connections.
 const CLIENT_NAME: &str = "zen-fabric";
@@ -107,8 +107,17 @@ pub enum ErrorKind {
 #[derive(Clone, Debug)]
 pub struct Error {
     pub kind: ErrorKind,
-    /// Words of the client library or of the broker. [`Settings::login_secret`] is to be redacted in them.
+    /// Our own words, an error code, or what the client library says of a connection. It may be empty.
     pub detail: String,
+    /// A text that may have the broker's words. [`Settings::login_secret`] is to be redacted in both texts.
+    pub quote: Option<Quote>,
+}
+
+impl Error {
+    fn quoting(self, text: impl fmt::Display) -> Self {
+        let quote = Quote::new(&text.to_string());
+        Self { quote, ..self }
+    }
 }
 
 impl ErrorKind {
@@ -116,6 +125,7 @@ impl ErrorKind {
         Error {
             kind: self,
             detail: detail.to_string(),
+            quote: None,
         }
     }
 }

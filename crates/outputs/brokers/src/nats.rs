@@ -1,6 +1,6 @@
 //! Writes to a subject of NATS, and waits for the acknowledgement of the `JetStream` stream that covers it.
 
-use std::{error::Error as _, sync::Arc, time::Duration};
+use std::{error::Error as _, io, sync::Arc, time::Duration};
 
 use async_nats::{
     ConnectError, ConnectErrorKind, ConnectOptions, HeaderMap, HeaderName, HeaderValue,
@@ -120,12 +120,21 @@ impl NatsClient {
                     text.contains(&format!("\"{subject}\"")) || text.contains("_INBOX")
                 };
                 if let Some(denial) = self.denial.lock().as_ref().filter(is_about_it) {
-                    return ErrorKind::Refused.with(denial);
+                    let refused = ErrorKind::Refused.with("permissions violation");
+                    return refused.quoting(denial);
                 }
                 ErrorKind::Unacknowledged
             }
         };
-        kind.with(error)
+        let described = match code {
+            Some(ErrorCode(code)) => kind.with(format!("error code {code}")),
+            None => kind.with(error.kind()),
+        };
+        // The cause is the stream's answer, or that of whoever else listens to the subject.
+        match error.source() {
+            Some(cause) => described.quoting(cause),
+            None => described,
+        }
     }
 }
 
@@ -189,6 +198,12 @@ impl From<ConnectError> for Error {
         if is_refused {
             return ErrorKind::Refused.with(error.kind());
         }
+        // The library's other errors of this kind repeat what the server has sent.
+        let cause = error.source().and_then(|it| it.downcast_ref::<io::Error>());
+        let is_of_socket = cause.is_some_and(|it| it.kind() != io::ErrorKind::InvalidInput);
+        if error.kind() == ConnectErrorKind::Io && !is_of_socket {
+            return ErrorKind::Unreachable.with(error.kind()).quoting(error);
+        }
         ErrorKind::Unreachable.with(error)
     }
 }
@@ -196,6 +211,16 @@ impl From<ConnectError> for Error {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_servers_greeting_is_a_quote_and_a_closed_port_is_not() {
+        let of =
+            |cause: io::Error| Error::from(ConnectError::with_source(ConnectErrorKind::Io, cause));
+        let greeting = of(io::Error::new(io::ErrorKind::InvalidInput, "ann"));
+        assert!(!greeting.detail.contains("ann") && greeting.quote.is_some());
+        let closed = of(io::ErrorKind::ConnectionRefused.into());
+        assert!(closed.detail.contains("refused") && closed.quote.is_none());
+    }
 
     #[test]
     fn only_a_place_in_a_stream_counts_as_stored() {

@@ -7,6 +7,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod attempts;
+pub mod error_codes;
 pub mod lanes;
 mod notify;
 pub mod pace;

@@ -186,6 +186,11 @@ impl<'a> Undelivered<'a> {
                 delivery.next_attempt_at = due_at.map(to_timestamp);
                 delivery.reason = answer.hold.as_ref().map(|it| it.reason.clone());
                 delivery.message = problem.map(|it| it.message.clone());
+                if let Some(response) = answer.responses.get(&kept.id.position) {
+                    let quote = response.quote.as_ref();
+                    delivery.last_status = response.status;
+                    delivery.last_response = quote.map(|it| it.expose().to_owned());
+                }
             }
         }
     }

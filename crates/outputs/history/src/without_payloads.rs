@@ -35,7 +35,7 @@ pub(crate) fn strip(event: &mut KeptRequest) {
     } = event;
     *payload = None;
     for delivery in deliveries {
-        (delivery.result, delivery.message) = (None, None);
+        (delivery.result, delivery.message, delivery.last_response) = (None, None, None);
         for attempt in &mut delivery.attempts {
             (attempt.answer, attempt.error) = (None, None);
         }

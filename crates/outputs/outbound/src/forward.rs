@@ -48,8 +48,8 @@ use prometheus::Registry;
 use rand::{SeedableRng as _, rngs::SmallRng};
 
 use self::{
-    broker::BrokerPool, http::HttpClient, limits_and_order::LimitsAndOrder, metrics::Metrics,
-    supervisor::Supervisor,
+    broker::BrokerPool, http::HttpClient, limits_and_order::LimitsAndOrder, link::QueueLink,
+    metrics::Metrics, supervisor::Supervisor,
 };
 pub use self::{
     objects::{DestinationProbe, NamespaceProbe, ObjectCache, ObjectName},
@@ -59,7 +59,8 @@ pub use self::{
 };
 use api::decision::QueueSpec;
 use base::{
-    DestinationUid, IngestorUid, LogId, QueueId, condition::Condition, tasks::Tasks, time::Clock,
+    DestinationUid, IngestorUid, LogId, QueueId, condition::Condition, quote::Quote, tasks::Tasks,
+    time::Clock,
 };
 use decide::forward::StoredPolicy;
 use delivery::attempts::AttemptBuffer;
@@ -70,6 +71,7 @@ use journal::{
     forward::ForwardQueues,
     pace::Paced,
 };
+use ops::last_refusals::Refusal;
 
 /// Says whether a queue's Ingestor still names its Destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -237,6 +239,18 @@ impl Shared {
             random: Mutex::new(SmallRng::seed_from_u64(gateway.seed)),
             gateway,
         })
+    }
+
+    /// Keeps a failure as the last refusal of a queue's Destination.
+    fn record_refusal(&self, link: &QueueLink, problem: &ForwardProblem, quote: Option<Quote>) {
+        let refusal = Refusal {
+            at: self.gateway.clock.now(),
+            message: problem.message.clone(),
+            quote,
+        };
+        let (ingestor, destination) = (&link.spec.ingestor, &link.spec.forward.destination);
+        let refusals = &self.gateway.pools.last_refusals;
+        refusals.record(&ingestor.namespace_uid, destination, refusal);
     }
 }
 

@@ -6,6 +6,7 @@ mod accepted;
 mod cluster;
 mod message;
 mod rate_limit;
+mod response;
 
 use std::{
     collections::HashMap,
@@ -15,12 +16,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use delivery::{
-    Item, MessageContent, SeverityCounts, answer::Verdict, answer::verdict, formats::ChatStyle,
-};
+use delivery::{Item, MessageContent, SeverityCounts, answer::Verdict, formats::ChatStyle};
 use fetch::{KeepAlive, SsrfGuard};
 use futures::{FutureExt as _, future::BoxFuture};
-use http::Response;
 use ipnet::IpNet;
 use k8s_openapi::api::core::v1::{Namespace, Secret, Service};
 use kube::Client;
@@ -28,13 +26,15 @@ use parking_lot::Mutex;
 use tokio::{sync::oneshot, time::sleep};
 use tracing::warn;
 
-use self::{accepted::AcceptedCache, cluster::Cluster, rate_limit::RateLimit};
+use self::{
+    accepted::AcceptedCache, cluster::Cluster, rate_limit::RateLimit, response::JudgedResponse,
+};
 use crate::target::{
     RELOAD_EVERY, SignedRequest, Target,
     errors::{destination_read_error, not_sent, secret_read_error},
     own_service::OwnServices,
     secrets::{check_secret_type, referenced_secret},
-    send::{RESPONSE_LIMITS, redacted_answer},
+    send::RESPONSE_LIMITS,
 };
 use api::{Destination, destination::DestinationReason};
 use base::{
@@ -44,7 +44,7 @@ use base::{
     time::Clock,
 };
 use journal::outgoing::{Answer, NotSent, SendRequest, Sender};
-use ops::kube::call;
+use ops::{kube::call, last_refusals::LastRefusals};
 
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.
 const MAX_REQUESTS: u16 = 1_024;
@@ -74,6 +74,7 @@ struct Dispatcher {
     rate_limit: RateLimit,
     requests: FairPool,
     message_memory: FairPool,
+    last_refusals: Arc<LastRefusals>,
     /// For each Destination: when it was last used, its receiver, and what was sent.
     delivery_states: Mutex<HashMap<DestinationUid, (Instant, SharedDeliveryState)>>,
 }
@@ -92,6 +93,8 @@ type SharedDeliveryState = Arc<tokio::sync::Mutex<DeliveryState>>;
 struct DeliveryState {
     /// Receiver, the `metadata.generation` of the Destination that it was read from, and the time of reading.
     target: Option<(Target, i64, Instant)>,
+    /// UID of the Destination's namespace, as it was read with `target`.
+    namespace_uid: String,
     accepted: AcceptedCache,
     /// The Destination's `resendSince` while `accepted` was filled.
     resend_since: Option<String>,
@@ -136,7 +139,7 @@ impl Outbound {
         clock: Arc<dyn Clock>,
         tasks: Tasks,
         fetch: &fetch::Options,
-        allowed: AllowedReceivers,
+        (allowed, last_refusals): (AllowedReceivers, Arc<LastRefusals>),
         (region, cluster): (Arc<str>, Option<Arc<str>>),
     ) -> Self {
         let options = fetch::Options {
@@ -155,6 +158,7 @@ impl Outbound {
             allowed,
             requests: FairPool::new(MAX_REQUESTS.into()),
             message_memory: FairPool::new(MAX_MESSAGES_BYTES),
+            last_refusals,
             delivery_states: Mutex::default(),
         });
         let (sweeper, stop) = (Arc::clone(&inner), inner.tasks.token());
@@ -221,7 +225,8 @@ impl Dispatcher {
             _ => {
                 state.target = None;
                 state.connection = KeepAlive::default();
-                let (target, generation) = self.load_target(&request).await?;
+                let (target, generation, namespace_uid) = self.load_target(&request).await?;
+                state.namespace_uid = namespace_uid;
                 if target.resend_since() != state.resend_since.as_deref() {
                     state.resend_since = target.resend_since().map(str::to_owned);
                     state.accepted = AcceptedCache::default();
@@ -243,12 +248,11 @@ impl Dispatcher {
             });
         }
         if content.is_empty() {
-            return Ok(redacted_answer(
-                &target,
-                &Response::default(),
-                &[],
-                self.clock.now(),
-            ));
+            return Ok(Answer {
+                status: 200,
+                host: target.host(),
+                ..Answer::default()
+            });
         }
         let namespace = &request.namespace;
         let connection = &mut state.connection;
@@ -260,15 +264,19 @@ impl Dispatcher {
             omits_sender_text,
         };
         let first_try = self.send_message(&target, connection, &content, namespace, style);
-        let mut answer = first_try.await?;
-        let status = answer.status;
-        if target.is_chat() && verdict(status) == Verdict::Refused {
+        let mut response = first_try.await?;
+        let status = response.answer.status;
+        if target.is_chat() && response.verdict == Verdict::Refused {
             warn!(%namespace, destination = %request.name, %status, "a chat refuses a message, and gets it without texts of senders");
             style.omits_sender_text = true;
             let second_try = self.send_message(&target, connection, &content, namespace, style);
-            answer = second_try.await?;
+            response = second_try.await?;
         }
-        match verdict(answer.status) {
+        if let Some(refusal) = response.refusal(self.clock.now()) {
+            self.last_refusals
+                .record(&state.namespace_uid, &request.name, refusal);
+        }
+        match response.verdict {
             Verdict::Accepted => {
                 let now = self.clock.instant();
                 for item in &content.items {
@@ -280,7 +288,7 @@ impl Dispatcher {
             Verdict::Refused => state.accepted = AcceptedCache::default(),
             Verdict::Failed => {}
         }
-        Ok(answer)
+        response.for_core()
     }
 
     /// Sends a message to a Destination's receiver as soon as the namespace's rate limit allows it.
@@ -291,7 +299,7 @@ impl Dispatcher {
         content: &MessageContent,
         namespace: &str,
         style: ChatStyle<'_>,
-    ) -> Result<Answer, NotSent> {
+    ) -> Result<JudgedResponse, NotSent> {
         self.rate_limit.wait_for_turn(namespace).await;
         let seconds = self.clock.now().0.div_euclid(1_000);
         let SignedRequest {
@@ -307,7 +315,7 @@ impl Dispatcher {
         let _request = self.requests.member_in(namespace).take(1).await;
         let client = self.http_client.for_namespace(namespace);
         let sending = target.send(&client, request, RESPONSE_LIMITS, connection);
-        Ok(redacted_answer(
+        Ok(JudgedResponse::new(
             target,
             &sending.await?,
             &credentials,
@@ -315,9 +323,10 @@ impl Dispatcher {
         ))
     }
 
-    /// Reads a Destination and its Secret, and returns its receiver and generation. If the Namespace's annotation
-    /// `DELIVER_TO` lists the host, it may be private. Otherwise a PagerDuty URL must lead to `pagerduty.com`.
-    async fn load_target(&self, request: &SendRequest) -> Result<(Target, i64), NotSent> {
+    /// Reads a Destination and its Secret, and returns its receiver, its generation and its namespace's UID. If the
+    /// Namespace's annotation `DELIVER_TO` lists the host, it may be private. Otherwise a PagerDuty URL must lead to
+    /// `pagerduty.com`.
+    async fn load_target(&self, request: &SendRequest) -> Result<(Target, i64, String), NotSent> {
         let (namespace, name) = (&*request.namespace, &*request.name);
         let destination = call::get::<Destination>(&self.client, Some(namespace), name).await;
         let destination = destination.map_err(|failure| destination_read_error(&failure))?;
@@ -352,7 +361,8 @@ impl Dispatcher {
         if target.spec.pager_duty.is_some() {
             target.key_prefix = Some(self.cluster.key_prefix(&self.client).await?);
         }
-        Ok((target, destination.metadata.generation.unwrap_or_default()))
+        let generation = destination.metadata.generation.unwrap_or_default();
+        Ok((target, generation, loaded.metadata.uid.unwrap_or_default()))
     }
 }
 

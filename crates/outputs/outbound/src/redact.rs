@@ -1,15 +1,27 @@
-//! Redacts a Destination's Secret in a receiver's answer, which goes into the more widely readable status. No I/O.
+//! Redacts a Destination's Secret in a receiver's answer, which more people may read than the Secret. No I/O.
 
 use base64::{
     Engine as _,
     engine::general_purpose::{STANDARD, URL_SAFE},
 };
 
+use api::destination::ANSWER;
+use base::quote::Quote;
+use ops::escaped::is_terminal_control;
+
 /// Length from which a part of a Secret is hidden, in bytes. Ordinary texts have shorter ones, too.
 const MIN_PART_BYTES: usize = size_of::<Window>();
 
 /// Eight consecutive bytes of a text.
 type Window = u64;
+
+/// Returns the first `ANSWER` characters of a receiver's text, without secrets and control characters.
+pub(crate) fn redacted_quote(text: &str, redact: impl Fn(&str) -> String) -> Option<Quote> {
+    // The first cut leaves a margin, so that a secret that straddles the final cut is still recognised.
+    let text: String = text.trim().chars().take(2 * ANSWER).collect();
+    let text = redact(&text).replace(is_terminal_control, " ");
+    Quote::new(&text.chars().take(ANSWER).collect::<String>())
+}
 
 /// Replaces a secret and its substrings in a text by `…`, also in base64. Matching substrings covers a receiver that
 /// echoes the secret with some characters escaped, such as `/`.

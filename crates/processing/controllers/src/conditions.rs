@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
 use crate::kstatus::{self, Rollout};
-use api::condition::ConditionType;
+use api::{condition::ConditionType, destination::DestinationReason};
 use base::Millis;
 
 /// Longest message of a condition that is written, in bytes. A condition's message may have 32,768 characters.
@@ -24,6 +24,17 @@ pub fn parse_time(text: &str) -> Option<Millis> {
 pub(crate) fn created_at(meta: &ObjectMeta) -> Millis {
     let created = meta.creation_timestamp.as_ref();
     Millis(created.map_or(0, |at| at.0.as_millisecond()))
+}
+
+/// Returns the end of a message about a receiver's failure. A status has no text of a response, so it says where that is.
+#[must_use]
+pub fn response_advice(reason: &str, namespace: &str, destination: &str) -> String {
+    if reason != DestinationReason::ReceiverFails.as_str()
+        && reason != DestinationReason::ReceiverRefuses.as_str()
+    {
+        return String::new();
+    }
+    format!(". `zen-fabric describe destination {destination} -n {namespace}` shows the response")
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

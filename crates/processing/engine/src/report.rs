@@ -46,7 +46,7 @@ use super::{
     shared::Shared,
     status::{
         StatusChange, StatusInputs, change, compute_fleet_status, differing_effects,
-        eviction_shown_for, gap_shown_for, keep_stored_silence, silence_recheck_after,
+        eviction_shown_for, gap_shown_for, keep_stored_silence, outages, silence_recheck_after,
         truncation_shown_for,
     },
 };
@@ -348,7 +348,8 @@ impl StatusReporter {
         ingestor: &Ingestor,
         now: Instant,
     ) -> (IngestorStatus, Option<Instant>) {
-        let gateway_report = self.view.merged_facts(uid, now);
+        let facts = self.view.merged_facts(uid, now);
+        let gateway_report = facts.map(|it| outages::backdate(it, ingestor.status.as_ref()));
         let effects = gateway_report
             .as_ref()
             .and_then(|it| differing_effects(it, self.view.accepting(uid, now)));

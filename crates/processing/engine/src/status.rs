@@ -9,6 +9,7 @@ mod invalid_expression;
 mod journal_usage;
 pub(crate) mod journals;
 pub(crate) mod missing;
+pub(crate) mod outages;
 mod placement;
 mod refused;
 pub(crate) mod registration;
@@ -189,6 +190,7 @@ pub(crate) fn compute_fleet_status(
         journals.write_into(&mut status, ingestor);
         missing::explain_backlogs(&mut status.destinations, journals, inputs);
     }
+    outages::remember(&mut status.destinations, stored_status);
     status
 }
 

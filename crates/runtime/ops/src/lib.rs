@@ -11,6 +11,7 @@ pub mod erasure;
 pub mod escaped;
 pub mod histories;
 pub mod kube;
+pub mod last_refusals;
 pub mod memory;
 pub mod metrics;
 pub mod printer;

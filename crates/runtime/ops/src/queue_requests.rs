@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use base::{Millis, Position, QueueId};
+use base::{Millis, Position, QueueId, quote::Quote};
 use journal::facts::ForwardProblem;
 
 /// A task that is being replaced reads no request for two seconds.
@@ -44,6 +44,16 @@ pub struct QueueAnswer {
     pub hold: Option<ForwardProblem>,
     /// The latest failure of any of its events, while some fail.
     pub last_failure: Option<ForwardProblem>,
+    /// Those of the events whose last attempt got a response.
+    pub responses: BTreeMap<Position, LastResponse>,
+}
+
+/// What a receiver has said to an event's last attempt.
+#[derive(Clone, Debug)]
+pub struct LastResponse {
+    /// `None` for a broker.
+    pub status: Option<u16>,
+    pub quote: Option<Quote>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -115,6 +115,16 @@ pub struct RefusedRequests {
     pub request_id: String,
     /// Fault of the last refused request, explained for the people who run the endpoint.
     pub detail: String,
+    /// The parts of `count`: one at a gateway, and one for each gateway in a sum.
+    pub counters: Vec<RefusalCounter>,
+}
+
+/// A number that only rises. A gateway that restarts begins one with another id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RefusalCounter {
+    /// All gateways of 0.7.0 have 0.
+    pub id: u64,
+    pub count: u64,
 }
 
 /// Repeated deliveries that a gateway has acknowledged and dropped since it started.
@@ -130,7 +140,8 @@ pub struct RepeatCounts {
     pub last_at: Option<Millis>,
 }
 
-/// A reason in one word for programs, and a message for people.
+/// A reason in one word for programs, and a message for people. It goes into statuses and the log, so what a receiver
+/// has written belongs into a [`Quote`](base::quote::Quote) instead.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ForwardProblem {
     pub reason: String,

@@ -43,9 +43,21 @@ pub struct Answer {
     pub status: u16,
     /// How long the receiver asks to wait before the next message.
     pub retry_after: Option<Duration>,
-    /// Beginning of the text in the receiver's answer.
-    pub text: String,
+    /// The error code of Slack, Teams or PagerDuty. The answer's other text stays in the gateway.
+    pub error_code: Option<String>,
     pub host: String,
+}
+
+impl Answer {
+    /// Describes a failure for a status.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let (host, status) = (&self.host, self.status);
+        match &self.error_code {
+            Some(code) => format!("{host} answered {status} with the error {code}"),
+            None => format!("{host} answered {status}"),
+        }
+    }
 }
 
 /// Why a Destination's receiver got no message, or did not answer.

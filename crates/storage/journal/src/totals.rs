@@ -242,7 +242,7 @@ fn urgency(queue: &ForwardState) -> u8 {
 }
 
 /// Adds the requests that one gateway refused to the totals by reason. The details of the latest request are kept.
-fn add_refused_requests(totals: &mut Vec<RefusedRequests>, requests: RefusedRequests) {
+fn add_refused_requests(totals: &mut Vec<RefusedRequests>, mut requests: RefusedRequests) {
     let Some(total) = totals
         .iter_mut()
         .find(|total| total.reason == requests.reason)
@@ -250,10 +250,12 @@ fn add_refused_requests(totals: &mut Vec<RefusedRequests>, requests: RefusedRequ
         return totals.push(requests);
     };
     let count = total.count.saturating_add(requests.count);
+    let mut counters = std::mem::take(&mut total.counters);
+    counters.append(&mut requests.counters);
     if requests.last_at > total.last_at {
         *total = requests;
     }
-    total.count = count;
+    (total.count, total.counters) = (count, counters);
 }
 
 /// Returns a number that is higher the worse the state of an Ingestor's Secret is. A missing Secret is worse than
@@ -427,6 +429,7 @@ mod tests {
             client: String::new(),
             request_id: id.to_owned(),
             detail: String::new(),
+            counters: Vec::new(),
         };
         let facts = |refused_requests| IngestorState {
             refused_requests,

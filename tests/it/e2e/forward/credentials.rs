@@ -108,7 +108,11 @@ async fn one_token_serves_until_it_is_refused_and_is_never_shown() {
     shop.post("", &[], "{}").await;
     assert_eq!(
         shop.until_reason("billing", "ReceiverFails").await,
-        r#"403 Forbidden: "…" "…" …"#
+        "403 Forbidden"
+    );
+    assert_eq!(
+        shop.last_refusal("billing").await["response"],
+        r#""…" "…" …"#
     );
     assert!(
         !["Kx7v", "Jw4m", "Zq8"]

@@ -193,14 +193,14 @@ async fn the_status_decides_however_the_body_ends() {
             .count(),
         1
     );
-    assert_contains(
-        &shop.until_reason("long", "ReceiverFails").await,
-        "Error: Traceback Traceback",
-    );
+    let long = shop.last_refusal("long").await;
+    assert_eq!(long["response"], "Traceback ".repeat(20));
     assert_contains(
         &shop.until_reason("moved", "ReceiverFails").await,
-        "Redirect to /moved/: redirects aren't",
+        "Redirect, and redirects aren't followed",
     );
+    let moved = shop.last_refusal("moved").await;
+    assert_eq!(moved["response"], "Location: /moved/");
     assert_contains(
         &shop.until_reason("http2", "Unreachable").await,
         "only HTTP/1.1",

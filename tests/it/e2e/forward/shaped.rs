@@ -102,13 +102,22 @@ async fn a_service_that_rejects_everything_causes_five_dead_letters() {
     }
     assert_contains(
         &shop.until_reason("billing", "ReceiverFails").await,
-        "five events in a row",
+        "it has rejected five events",
     );
     let letter = shop.until_dead_letter("ReceiverRejected").await;
     assert_eq!(
         letter["message"],
         "422 Unprocessable Entity: no such customer"
     );
+
+    shop.until_entry("billing", |entry| entry.dead_lettered == 5)
+        .await;
+    let shop = shop.restart().await;
+    let before = service.requests().len();
+    until("more than five are rejected after the restart", || {
+        service.requests().len() > before + 5
+    })
+    .await;
     service.answer_with(|_| StatusCode::OK);
     let entry = shop.until_entry("billing", |entry| entry.sent == 35).await;
     assert_eq!(entry.dead_lettered, 5);

@@ -15,7 +15,7 @@ use crate::{
     page::run_in_browser,
 };
 
-async fn start_ui(world: &World, user: &str) -> (Process, String) {
+pub(super) async fn start_ui(world: &World, user: &str) -> (Process, String) {
     let ui = world.start_command(user, "ui -n shop -o json");
     let printed: Value = serde_json::from_str(&ui.line_with("link").await).unwrap();
     (ui, printed["link"].as_str().unwrap().to_owned())

@@ -13,7 +13,7 @@ struct Route {
     has_payload: bool,
 }
 
-fn all_routes(namespace: &str, letter: &str) -> [Route; 12] {
+fn all_routes(namespace: &str, letter: &str) -> [Route; 13] {
     let route = |method: &str, path: &str, body, level, has_payload| Route {
         line: format!("{method} {namespace}/{path}"),
         body,
@@ -25,6 +25,7 @@ fn all_routes(namespace: &str, letter: &str) -> [Route; 12] {
     [
         route("GET", "traffic", Value::Null, 0, false),
         route("GET", "letters", Value::Null, 0, false),
+        route("GET", "refusals", Value::Null, 1, false),
         route("POST", "ingestors/hook/live", json!({}), 1, false),
         route("POST", "ingestors/hook/search", json!({}), 0, false),
         route(

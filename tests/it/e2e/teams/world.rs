@@ -216,7 +216,13 @@ impl World {
         helm.arg(
             "--set=teams.subjects[1].kind=Group,teams.subjects[1].name=system:serviceaccounts:shop",
         );
-        for template in ["teams/sessions", "teams/rbac", "gateway/rbac", "core/rbac"] {
+        for template in [
+            "teams/sessions",
+            "teams/rbac",
+            "gateway/rbac",
+            "core/rbac",
+            "users",
+        ] {
             helm.arg(format!("--show-only=templates/{template}.yaml"));
         }
         self.apply(&stdout_of(helm.current_dir(root())));
@@ -322,6 +328,21 @@ impl World {
         ));
         gateway.ready::<Value>().await;
         self.gateways.push(gateway);
+    }
+
+    /// Starts a core, without which no object gets a status.
+    pub(super) fn start_core(&mut self) -> Process {
+        let journal = |gateway: &Process| {
+            let ready: Value = serde_json::from_str(&gateway.ready_file()).unwrap();
+            ready["journal"].as_str().unwrap().to_owned()
+        };
+        let journals = Vec::from_iter(self.gateways.iter().map(journal)).join(",");
+        let flags = format!("--pod-name=core-0 --pod-uid=uid --peer-port=0 --gateways={journals}");
+        let admin = self.cluster.kubeconfig(&User::admin());
+        let of_gateways = std::mem::replace(&mut self.installation.kubeconfig, admin);
+        let core = self.installation.start("core", &flags, &[]);
+        self.installation.kubeconfig = of_gateways;
+        core
     }
 
     fn gateway_data(&self, number: usize) -> PathBuf {

@@ -153,6 +153,10 @@ fn describe_state(delivery: &Delivery) -> Vec<String> {
             .is_none_or(|it| it.webhook_id != **id)
     });
     let mut lines = Vec::from_iter(unshown.map(|id| format!("  with webhook-id {id}")));
+    // An event without a history has no attempts.
+    let response = delivery.response_summary();
+    let response = response.filter(|_| delivery.attempts.is_empty());
+    lines.extend(response.map(|it| format!("  Last response: {it}")));
     let cause = [delivery.reason.as_deref(), delivery.message.as_deref()];
     let cause = cause.into_iter().flatten().collect::<Vec<_>>().join(": ");
     if delivery.outcome == Outcome::Failed {

@@ -1,6 +1,6 @@
-//! `zen-fabric describe event`: shows one event with its payload, its attempts, and what happens to it next.
+//! `zen-fabric describe`, and its kind `event`: one event with its payload, its attempts, and what happens to it next.
 
-use super::{ObjectFlags, find::Finder};
+use super::{ObjectFlags, find::Finder, last_refusal};
 use crate::{history::describe::describe, namespace::NamespaceFlags, session::Levels};
 use command::{Environment, Exit, Failure, Streams, output::Format};
 use ops::{admin::history::KeptRequest, audit::ref_of};
@@ -28,6 +28,9 @@ enum Kind {
         #[arg(short, long, value_enum, ignore_case = true, default_value_t = Format::Text)]
         output: Format,
     },
+    /// Show the last response with which a Destination's receiver refused an event or a notification
+    #[command(alias = "destinations")]
+    Destination(last_refusal::Args),
 }
 
 /// An event with the name that the audit log has for it.
@@ -43,11 +46,16 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let Kind::Event {
-        id,
-        objects,
-        output,
-    } = &args.kind;
+    let (id, objects, output) = match &args.kind {
+        Kind::Event {
+            id,
+            objects,
+            output,
+        } => (id, objects, output),
+        Kind::Destination(destination) => {
+            return last_refusal::run(destination, &args.cluster, environment, streams).await;
+        }
+    };
     let mut finder = Finder::connect(
         &args.cluster,
         objects,

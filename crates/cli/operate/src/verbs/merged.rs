@@ -85,7 +85,7 @@ impl MergedEvents {
                     of_history.subscribers.append(&mut delivery.subscribers);
                     delivery.subscribers = std::mem::take(&mut of_history.subscribers);
                     delivery.changes = std::mem::take(&mut of_history.changes);
-                    delivery.last_status = of_history.last_status;
+                    delivery.last_status = of_history.last_status.or(delivery.last_status);
                     delivery.failures = delivery.failures.max(of_history.failures);
                     *of_history = delivery;
                 }

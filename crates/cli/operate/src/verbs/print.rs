@@ -162,6 +162,6 @@ fn row(
         // Without a history, the number of a dead letter's attempts isn't known.
         or_dash(delivery.map(|it| it.failures).filter(|it| *it > 0)),
         or_dash(next_attempt_at.map(|at| format!("{at:.0}"))),
-        or_dash(delivery.and_then(|it| it.message.as_deref()).map(one_line)),
+        or_dash(delivery.and_then(Delivery::cause).as_deref().map(one_line)),
     ]
 }

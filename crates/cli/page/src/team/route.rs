@@ -42,6 +42,7 @@ with_names! {
         Cancel = "cancel",
         Histories = "histories",
         HistoryPayloads = "history-payloads",
+        Refusals = "refusals",
         Erase = "erase",
         Purge = "purge",
         Coverage = "coverage",
@@ -59,6 +60,7 @@ impl Route {
             | Self::Cancel
             | Self::Histories
             | Self::HistoryPayloads
+            | Self::Refusals
             | Self::Erase
             | Self::Purge
             | Self::Coverage => "",
@@ -70,7 +72,9 @@ impl Route {
 
     pub(crate) const fn method(self) -> MethodFilter {
         match self {
-            Self::Traffic | Self::Letters | Self::LetterPayload => MethodFilter::GET,
+            Self::Traffic | Self::Letters | Self::LetterPayload | Self::Refusals => {
+                MethodFilter::GET
+            }
             Self::Replay
             | Self::Search
             | Self::Payloads
@@ -92,9 +96,11 @@ impl Route {
             Self::Traffic | Self::Letters | Self::Search | Self::Undelivered | Self::Histories => {
                 Level::Events
             }
-            Self::LetterPayload | Self::Payloads | Self::Live | Self::HistoryPayloads => {
-                Level::Payloads
-            }
+            Self::LetterPayload
+            | Self::Payloads
+            | Self::Live
+            | Self::HistoryPayloads
+            | Self::Refusals => Level::Payloads,
             Self::Replay | Self::Resend | Self::Retry | Self::Cancel => Level::Resend,
             Self::Erase | Self::Purge | Self::Coverage => Level::Erase,
         }
@@ -107,7 +113,10 @@ impl Route {
 
     /// Returns whether the route reads from disk, so that a namespace has only one such request at work.
     pub(super) const fn takes_turns(self) -> bool {
-        !matches!(self, Self::Traffic | Self::Live | Self::Purge)
+        !matches!(
+            self,
+            Self::Traffic | Self::Live | Self::Refusals | Self::Purge
+        )
     }
 }
 
@@ -218,7 +227,14 @@ impl Call {
                 }
             }
             Object::Namespace if self.route == Route::Traffic => self.traffic(server),
+            Object::Namespace if self.route == Route::Refusals => {
+                let (refusals, now) = (&server.parts.last_refusals, server.parts.clock.now());
+                let shown = refusals.expose(&self.scope.namespace_uid, now);
+                Done::new(&shown, shown.len())
+            }
             Object::Namespace if self.route == Route::Purge => {
+                // An erasure ends with a purge even if it has found no event, and a refusal may quote a delivered one.
+                server.parts.last_refusals.forget(&self.scope.namespace_uid);
                 let (purging, request) = (Arc::clone(&server.parts.purging), self.json()?);
                 // It looks at the caches on the disk.
                 let answer = base::blocking::run(move || purging.poll(request)).await;

@@ -36,6 +36,9 @@ impl Call {
         if self.route == Route::Erase {
             let request: EraseRequest = self.json()?;
             let answer = events.erase(&request, &server.parts.recent).await?;
+            if !request.dry_run {
+                server.parts.last_refusals.forget(&self.scope.namespace_uid);
+            }
             let is_done = !request.dry_run && answer.next.is_none();
             return Done::new(&answer, if is_done { request.events.len() } else { 0 });
         }

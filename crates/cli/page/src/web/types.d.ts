@@ -143,6 +143,7 @@ export interface Delivery {
   outcome: Outcome;
   failures: number;
   lastStatus?: number;
+  lastResponse?: string;
   attempts?: Attempt[];
   changes?: { at: string; action: string; user: string }[];
   result?: string;

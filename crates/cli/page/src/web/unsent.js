@@ -110,6 +110,7 @@ const drawState = ({ outcome, replayed, reason }) => {
 const drawCause = row => [
   row.outcome === 'waiting' && make('p', {}, describeNextAttempt(row)),
   row.message && remark(!row.reason && 'Latest failure of this queue: ', row.message),
+  row.lastResponse && remark('Last response: ', row.lastResponse),
 ];
 
 /** @param {Row} row */

@@ -54,7 +54,8 @@ pub fn from_sent(result: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
         Ok(answer) => Outcome::Answered(pb::Answered {
             status: answer.status.into(),
             retry_after: answer.retry_after.map(|wait| wait.as_secs()),
-            text: answer.text,
+            text: String::new(),
+            error_code: answer.error_code,
             host: answer.host,
         }),
         Err(NotSent::Held { reason, message }) => Outcome::Held(pb::Held { reason, message }),
@@ -74,7 +75,7 @@ pub fn parse_send_response(response: pb::SendResponse) -> Result<Answer, NotSent
         Some(Outcome::Answered(answer)) => Ok(Answer {
             status: u16::try_from(answer.status).unwrap_or_default(),
             retry_after: answer.retry_after.map(Duration::from_secs),
-            text: answer.text,
+            error_code: answer.error_code,
             host: answer.host,
         }),
         Some(Outcome::Held(pb::Held { reason, message })) => Err(NotSent::Held { reason, message }),

@@ -5,14 +5,15 @@ mod older_queue;
 use crate::pb;
 use base::{
     Millis,
-    failing_events::{BreakingEvent, FailingEvents},
+    failing_events::{self, BreakingEvent, FailingEvents},
+    older_messages::remove_quote,
 };
 use journal::{
     ItemTally, Tally,
     facts::{
         ForwardProblem, ForwardState, HistoryState, HookReport, IngestorState, JournalUsage,
-        LetterReport, PlacementReport, Refusal, RefusedRequests, RepeatCounts, SecretState,
-        SubscriptionReport, Unused,
+        LetterReport, PlacementReport, Refusal, RefusalCounter, RefusedRequests, RepeatCounts,
+        SecretState, SubscriptionReport, Unused,
     },
 };
 
@@ -200,7 +201,18 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
     if state.letters.is_none() {
         older_queue::read_messages(&mut state);
     }
+    remove_quotes(&mut state);
     state
+}
+
+/// Gateways of 0.7.0 report what receivers have written.
+fn remove_quotes(queue: &mut ForwardState) {
+    for problem in queue.failure.iter_mut().chain(&mut queue.recent_problem) {
+        remove_quote(&problem.reason, &mut problem.message);
+    }
+    if let Some(events) = &mut queue.failing_events {
+        remove_quote(failing_events::REASON, &mut events.last_failure);
+    }
 }
 
 fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
@@ -262,6 +274,10 @@ fn parse_repeats(state: &pb::Facts) -> RepeatCounts {
 
 fn parse_refused_requests(requests: pb::RefusedRequests) -> RefusedRequests {
     RefusedRequests {
+        counters: vec![RefusalCounter {
+            id: requests.counter,
+            count: requests.count,
+        }],
         reason: requests.reason.into(),
         count: requests.count,
         last_at: Millis(requests.last_at),
@@ -274,6 +290,7 @@ fn parse_refused_requests(requests: pb::RefusedRequests) -> RefusedRequests {
 fn encode_refused_requests(requests: &RefusedRequests) -> pb::RefusedRequests {
     let requests = requests.clone();
     pb::RefusedRequests {
+        counter: requests.counters.first().map_or(0, |it| it.id),
         reason: requests.reason.into_owned(),
         count: requests.count,
         last_at: requests.last_at.0,

@@ -8,7 +8,7 @@ use super::*;
 use base::{Event, Key, KeyHash, LetterId, LogId, Millis, Origin, PayloadDigest, Record, RecordId};
 use journal::{
     ItemTally, Tally,
-    facts::{IngestorState, Refusal, RefusedRequests, SecretState, Unused},
+    facts::{IngestorState, Refusal, RefusalCounter, RefusedRequests, SecretState, Unused},
 };
 
 const LOG: LogId = LogId(0x00c0_ffee);
@@ -112,6 +112,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
         ".{0,50}",
     );
     let requests = requests.prop_map(|(reason, count, last_at, client, detail)| RefusedRequests {
+        counters: vec![RefusalCounter { id: 7, count }],
         request_id: format!("id of {reason}"),
         reason: reason.into(),
         count,
@@ -381,4 +382,37 @@ fn many_dead_letters_fit_one_message() {
     let mut letters = message.letters.iter();
     assert!(letters.all(|letter| letter.message.starts_with('ä')));
     assert!(message.encoded_len() < super::super::MAX_REQUEST_BYTES / 2);
+}
+
+#[test]
+fn a_gateway_of_0_7_0_brings_no_text_of_a_response() {
+    let quoting = "422 Unprocessable Entity: ann@example.com";
+    let problem = |reason: &str| {
+        Some(pb::ForwardProblem {
+            reason: reason.to_owned(),
+            message: format!("events fail: {quoting}"),
+        })
+    };
+    let queue = pb::ForwardQueue {
+        failure: problem("EventsFailing"),
+        failing_events: 1,
+        last_event_failure: quoting.to_owned(),
+        recent_problem: problem("DeadLetters"),
+        unhandled_dead_letters: Some(1),
+        ..pb::ForwardQueue::default()
+    };
+    let state = facts(pb::Facts {
+        destinations: vec![queue],
+        ..pb::Facts::default()
+    });
+    let answered = pb::Answered {
+        status: 422,
+        text: quoting.to_owned(),
+        ..pb::Answered::default()
+    };
+    let outcome = Some(pb::send_response::Outcome::Answered(answered));
+    let answer = parse_send_response(pb::SendResponse { outcome });
+    let all = format!("{:?} {:?}", state.unwrap(), answer.unwrap());
+    assert!(!all.contains("ann@"), "{all}");
+    assert_eq!(all.matches("422").count(), 4, "{all}");
 }

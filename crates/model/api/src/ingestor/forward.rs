@@ -152,7 +152,7 @@ pub struct ForwardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = FORWARD_MESSAGE))]
     pub reason: Option<String>,
-    /// The receiver's answer, or what keeps events from being sent.
+    /// The receiver's HTTP status, or what keeps events from being sent. It has no text of a response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = FORWARD_MESSAGE))]
     pub message: Option<String>,
@@ -160,6 +160,10 @@ pub struct ForwardStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub behind_since: Option<String>,
+    /// The last `behindSince`, while events wait and none was accepted since, as during a suspension. If the receiver fails again, `behindSince` gets this time back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::timestamp")]
+    pub was_behind_since: Option<String>,
     /// The `webhook-id` of an event that keeps breaking connections, and may crash the service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = FORWARD_MESSAGE))]
@@ -179,6 +183,15 @@ pub(super) const fn is_zero(count: &i64) -> bool {
 }
 
 impl ForwardStatus {
+    /// Removes the receiver's text that a core of 0.7.0 has left in `message`.
+    #[must_use]
+    pub fn without_quote(mut self) -> Self {
+        if let (Some(reason), Some(message)) = (&self.reason, &mut self.message) {
+            base::older_messages::remove_quote(reason, message);
+        }
+        self
+    }
+
     /// Returns whether the receiver has failed for ten seconds, or nothing can be sent to it until somebody acts.
     #[must_use]
     pub fn is_not_working(&self) -> bool {

@@ -25,13 +25,13 @@ pub(super) use self::pool::{BrokerPool, MAX_CLIENTS};
 use tracing::warn;
 
 use self::{
-    messages::{explain, explain_election, explain_subject},
+    messages::{Explained, explain, explain_election, explain_subject},
     shaper::Shaper,
 };
 use super::{health::problem, secrets::Versions, send_result::SendResult};
 use crate::pool::{Member, Permit};
 use api::destination::DestinationReason;
-use base::{Millis, PackedEvent};
+use base::{Millis, PackedEvent, quote::Quote};
 use delivery::{schedule::Failure, shape::Message};
 use journal::facts::ForwardProblem;
 
@@ -71,7 +71,7 @@ pub(super) struct BrokerReceiver {
 }
 
 /// A client that is open or being opened. All events that come meanwhile wait for the same attempt.
-type Connection = Shared<BoxFuture<'static, Result<Arc<OpenClient>, ForwardProblem>>>;
+type Connection = Shared<BoxFuture<'static, Result<Arc<OpenClient>, Explained>>>;
 
 struct OpenClient {
     client: Client,
@@ -94,7 +94,7 @@ impl OpenClient {
         if refresh.is_ok()
             && let Err(error) = self.client.refresh().await
         {
-            warn!(cause = %explain(&error, settings).message, "a topic's partitions can't be read, so new ones stay unused; trying again");
+            warn!(cause = %explain(&error, settings).problem.message, "a topic's partitions can't be read, so new ones stay unused; trying again");
         }
         let mut result = self
             .client
@@ -148,7 +148,7 @@ impl BrokerReceiver {
     }
 
     /// Connects unless that has worked before, so that a wrong password shows before the first event.
-    pub(super) async fn check(&self) -> Result<(), ForwardProblem> {
+    pub(super) async fn check(&self) -> Result<(), Explained> {
         if !self.has_connected.load(Ordering::Relaxed) {
             self.client().await?;
             self.has_connected.store(true, Ordering::Relaxed);
@@ -161,10 +161,15 @@ impl BrokerReceiver {
         copy: PackedEvent,
         now: Millis,
         warning: &mut Option<String>,
+        quote: &mut Option<Quote>,
     ) -> SendResult {
+        let mut own_words = |explained: Explained| {
+            *quote = explained.quote;
+            explained.problem
+        };
         let open = match self.client().await {
             Ok(open) => open,
-            Err(problem) => return SendResult::Interrupted(problem),
+            Err(failure) => return SendResult::Interrupted(own_words(failure)),
         };
         let message = match self.shaper.message(copy).await {
             Ok(message) => message,
@@ -188,9 +193,10 @@ impl BrokerReceiver {
         );
         if may_be_about_subject && self.shaper.shape.has_tokens() {
             // Its stream may be electing a leader, while those of other subjects work.
-            return maybe_own_fault(explain_subject(&error, &self.settings), ELECTION_TIME / 2);
+            let problem = own_words(explain_subject(&error, &self.settings));
+            return maybe_own_fault(problem, ELECTION_TIME / 2);
         }
-        let problem = self.explain(&error, now);
+        let problem = own_words(self.explain(&error, now));
         match error.kind {
             ErrorKind::TooLarge => SendResult::Rejected(problem),
             ErrorKind::KeyMissing => maybe_own_fault(problem, OWN_FAULT_RETRY),
@@ -211,7 +217,7 @@ impl BrokerReceiver {
         }
     }
 
-    fn explain(&self, error: &brokers::Error, now: Millis) -> ForwardProblem {
+    fn explain(&self, error: &brokers::Error, now: Millis) -> Explained {
         if error.kind == ErrorKind::TopicMissing && self.has_stored.load(Ordering::Relaxed) {
             let missing_since = *self.missing_since.lock().get_or_insert(now);
             if now.since(missing_since) < ELECTION_TIME {
@@ -232,7 +238,7 @@ impl BrokerReceiver {
         self.connection.lock().take_if(is_current);
     }
 
-    async fn client(&self) -> Result<Arc<OpenClient>, ForwardProblem> {
+    async fn client(&self) -> Result<Arc<OpenClient>, Explained> {
         self.idle_sweeps.store(0, Ordering::Relaxed);
         let connection = {
             let mut current = self.connection.lock();
@@ -264,16 +270,20 @@ impl BrokerReceiver {
 async fn connect(
     settings: Arc<Settings>,
     member: Arc<Member>,
-) -> Result<Arc<OpenClient>, ForwardProblem> {
+) -> Result<Arc<OpenClient>, Explained> {
     let Ok(place) = timeout(PLACE_WITHIN, member.take(1)).await else {
         let message = "the namespace's share of the gateway's clients for brokers is in use, so its Destinations take turns: let Ingestors share Destinations";
-        return Err(problem(DestinationReason::TooManyBrokers, message));
+        return Err(Explained {
+            problem: problem(DestinationReason::TooManyBrokers, message),
+            quote: None,
+        });
     };
     let connected = timeout(CONNECT_WITHIN, Client::connect(&settings)).await;
     let client = connected.unwrap_or_else(|_| {
         Err(brokers::Error {
             kind: ErrorKind::Unreachable,
             detail: format!("no answer within {CONNECT_WITHIN:?}"),
+            quote: None,
         })
     });
     Ok(Arc::new(OpenClient {

@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use http::StatusCode;
-
 use api::{destination::DestinationReason, ingestor::FORWARD_MESSAGE};
 use base::{
     Millis, Position,
@@ -18,7 +16,7 @@ use ops::escaped::is_terminal_control;
 /// Time for which a queue must have failed to count as behind. Shorter failures mostly end by themselves.
 pub(super) const BEHIND_AFTER: Duration = Duration::from_secs(10);
 
-/// Shortest time between two messages with the same reason. Answers may all differ, and each costs a status write.
+/// Shortest time between two messages with the same reason. Messages may all differ, and each costs a status write.
 const NEW_MESSAGE_EVERY: Duration = Duration::from_secs(10);
 
 /// Returns a message that fits into a status, and has no character that a terminal obeys.
@@ -150,64 +148,9 @@ impl QueueHealth {
     }
 }
 
-/// Returns what the log may say of a failure. A response can quote the event, and nobody can erase that from a log. So
-/// only the messages of reasons that never have one are logged, and otherwise the `status` of the last response.
-pub(super) fn cause_for_log(problem: &ForwardProblem, status: Option<StatusCode>) -> String {
-    use DestinationReason as Reason;
-    const WITHOUT_RESPONSE: [Reason; 20] = [
-        Reason::AddressRefused,
-        Reason::DestinationGone,
-        Reason::DestinationMissing,
-        Reason::Expired,
-        Reason::Forbidden,
-        Reason::GatewayBusy,
-        Reason::InvalidConfiguration,
-        Reason::InvalidExpression,
-        Reason::JournalFails,
-        Reason::Loop,
-        Reason::NamespaceReplaced,
-        Reason::ReadFailed,
-        Reason::SecretForbidden,
-        Reason::SecretMissing,
-        Reason::SecretUnusable,
-        Reason::TooLarge,
-        Reason::TooManyBrokers,
-        Reason::TopicMissing,
-        Reason::Unreachable,
-        Reason::Unreadable,
-    ];
-    if WITHOUT_RESPONSE.iter().any(|it| problem.reason == *it) {
-        return problem.message.clone();
-    }
-    status.map_or_else(
-        || "the Ingestor's status has the cause".to_owned(),
-        |it| it.to_string(),
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_log_gets_no_response_body() {
-        let status = Some(StatusCode::UNPROCESSABLE_ENTITY);
-        for (reason, status, logged) in [
-            (
-                DestinationReason::ReceiverFails,
-                status,
-                "422 Unprocessable Entity",
-            ),
-            (
-                DestinationReason::ReceiverFailed,
-                None,
-                "the Ingestor's status has the cause",
-            ),
-            (DestinationReason::Unreachable, status, "any words"),
-        ] {
-            assert_eq!(cause_for_log(&problem(reason, "any words"), status), logged);
-        }
-    }
 
     #[test]
     fn a_queue_is_behind_after_ten_seconds_and_its_message_changes_slowly() {

@@ -4,6 +4,7 @@ mod exchange;
 mod idle;
 mod login;
 mod oauth;
+mod rejections;
 mod reply;
 mod settings;
 mod token;
@@ -35,11 +36,7 @@ use super::{
     send_result::SendResult,
     window::SharedWindow,
 };
-use crate::target::{
-    SignedRequest, Target,
-    secrets::referenced_secret,
-    send::{RESPONSE_LIMITS, redacted_answer},
-};
+use crate::target::{SignedRequest, Target, secrets::referenced_secret, send::RESPONSE_LIMITS};
 use api::{
     Destination,
     destination::{DestinationReason, Http},
@@ -204,6 +201,15 @@ impl HttpReceiver {
         self.settings.sends_once
     }
 
+    pub(super) fn has_give_up_on(&self) -> bool {
+        !self.settings.give_up_on.is_empty()
+    }
+
+    /// Counts rejections from before the gateway's start against the limit of `giveUpOn`.
+    pub(super) fn add_earlier_rejections(&self, count: usize) {
+        self.settings.rejections.lock().add_earlier(count);
+    }
+
     pub(super) fn expire_after(&self) -> Option<Duration> {
         self.settings.expire_after
     }
@@ -248,9 +254,8 @@ impl HttpReceiver {
         }
         if let Some(line) = notes.line {
             line.status = Some(response.status().as_u16());
-            let has_text = !response.body().is_empty();
-            line.answer = has_text
-                .then(|| redacted_answer(&self.target, &response, &signed.credentials, now).text);
+            let quote = self.target.quote_body(&response, &signed.credentials);
+            line.answer = quote.map(|it| it.expose().to_owned());
         }
         if response.status().is_success() {
             self.settings.record_success();
@@ -259,7 +264,8 @@ impl HttpReceiver {
             }
             return SendResult::Accepted;
         }
-        self.failure_of(&response, &signed.credentials)
+        transport.quote = self.quote_of(&response, &signed.credentials);
+        self.failure_of(&response)
     }
 
     /// Returns the request, and the token in it. An event that can't be shaped or signed fails, and holds up no other.

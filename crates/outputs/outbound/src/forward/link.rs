@@ -36,6 +36,8 @@ pub(super) struct QueueLink {
     pub(super) has_reported: AtomicBool,
     /// Set by the task after each lookup. Even with unchanged objects, a Secret may be readable again, and need a watch.
     pub(super) has_looked_up: AtomicBool,
+    /// Set once the dead letters from before the gateway's start are counted against the limit of `giveUpOn`.
+    pub(super) has_recalled_rejections: AtomicBool,
     /// Number of waiting events at the last review.
     pub(super) backlog: AtomicU64,
     pub(super) policy: Mutex<EntryPolicy>,
@@ -62,6 +64,7 @@ impl QueueLink {
             must_forget_removed: AtomicBool::new(false),
             has_reported: AtomicBool::new(false),
             has_looked_up: AtomicBool::new(false),
+            has_recalled_rejections: AtomicBool::new(false),
             backlog: AtomicU64::new(0),
             policy: Mutex::new(policy),
             health: Mutex::default(),

@@ -84,7 +84,9 @@ pub(super) async fn look_up(
         .is_err_and(|it| it.cause == NoReceiverCause::DestinationMissing);
     let sharing = sharing.filter(|_| namespace.is_ok());
     let receiver = match (namespace, unchecked) {
-        (Ok(namespace), Ok(it)) => open(shared, namespace, &address, it, current.as_ref()).await,
+        (Ok(namespace), Ok(it)) => {
+            open(shared, link, namespace, &address, it, current.as_ref()).await
+        }
         (Ok(namespace), Err(fault)) => Err(address.add_refusal(shared, &namespace, fault).await),
         (Err(fault), _) => Err(fault),
     };
@@ -165,6 +167,7 @@ fn check_sharing(
 
 async fn open(
     shared: &Shared,
+    link: &QueueLink,
     namespace: Arc<Namespace>,
     address: &Address,
     receiver: UncheckedReceiver,
@@ -183,7 +186,12 @@ async fn open(
             Ok(Receiver::Http(Arc::new(http)))
         }
         UncheckedReceiver::Broker(broker) => {
-            broker.check().await?;
+            if let Err(failure) = broker.check().await {
+                if failure.quote.is_some() {
+                    shared.record_refusal(link, &failure.problem, failure.quote);
+                }
+                return Err(failure.problem.into());
+            }
             Ok(Receiver::Broker(broker))
         }
         UncheckedReceiver::Subscribers => Ok(Receiver::Subscribers),

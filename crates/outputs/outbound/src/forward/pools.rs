@@ -13,10 +13,13 @@ use super::{
 };
 use crate::pool::FairPool;
 use base::{locks::FairLock, tasks::Tasks};
-use ops::threads::Threads;
+use ops::{last_refusals::LastRefusals, threads::Threads};
 
 /// Most threads for queues. Gateways have no CPU limit, so they count all CPUs of a large node.
 const MAX_QUEUE_THREADS: usize = 4;
+
+/// Room for the last responses to some 25,000 waiting events. Further ones show only their queue's last failure.
+const LAST_RESPONSES_BYTES: u32 = 8 << 20;
 
 /// A clone draws from the same pools, so that an adopted journal needs no second set of memory.
 #[derive(Clone)]
@@ -29,6 +32,8 @@ pub struct Pools {
     /// Number of events that wait for a retry, in all queues.
     pub(super) failing_events: Arc<AtomicUsize>,
     pub(super) windows: Arc<Windows>,
+    pub(super) last_responses: FairPool,
+    pub last_refusals: Arc<LastRefusals>,
     pub waiting_senders: Arc<WaitingSenders>,
     /// Each queue's task holds these pools, so the threads outlive it. `None`: queues run beside their supervisor.
     queue_threads: Option<Arc<Threads>>,
@@ -73,6 +78,8 @@ impl Pools {
             large_body_lock: LargeBodyLock::default(),
             failing_events: Arc::default(),
             windows: Arc::default(),
+            last_responses: FairPool::new(LAST_RESPONSES_BYTES),
+            last_refusals: Arc::default(),
             waiting_senders: Arc::default(),
             queue_threads: None,
         }

@@ -7,10 +7,12 @@ mod dead_letters;
 mod lease;
 mod ordered;
 mod paced;
+mod rejections;
 mod reply;
 mod report;
 mod requests;
 mod reservations;
+mod responses;
 mod results;
 mod route;
 mod sharing;
@@ -32,6 +34,7 @@ use self::{
     dead_letters::RefusedLetter,
     ordered::Ordered,
     reservations::Reservations,
+    responses::LastResponses,
     route::{Route, RouteCache},
     sharing::Sharing,
     steps::{Queue, Step},
@@ -81,7 +84,7 @@ struct QueueTask {
     /// The `webhook-id`s of events that are held for long, each with its last break.
     breaking_events: BTreeMap<Position, (String, ForwardProblem)>,
     last_failed_outcome: Option<Outcome>,
-    last_failed_status: Option<http::StatusCode>,
+    responses: LastResponses,
     /// How often a broker has failed as a whole on each event, which the schedule doesn't hold against the event.
     interruptions: BTreeMap<Position, u32>,
     /// The dead letters of events that must not be sent again: their request is under way, or the journal has no room.
@@ -148,7 +151,7 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         admission: Admission::default(),
         breaking_events: BTreeMap::new(),
         last_failed_outcome: None,
-        last_failed_status: None,
+        responses: LastResponses::default(),
         schedule: Schedule::default(),
         interruptions: BTreeMap::new(),
         unrepeatable: BTreeMap::new(),
@@ -213,6 +216,7 @@ impl QueueTask {
                     .retain(|position, _| self.queue.has(*position));
                 self.breaking_events
                     .retain(|position, _| self.queue.has(*position));
+                self.responses.retain(|position| self.queue.has(position));
                 self.report_at = Some(now);
             }
             if let Some(ordered) = self.ordered.as_mut().filter(|_| now >= self.blocked_until) {

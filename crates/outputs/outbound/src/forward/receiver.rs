@@ -11,7 +11,7 @@ use super::{
     send_result::SendResult,
 };
 use api::destination::DestinationReason;
-use base::{Millis, Origin, PackedEvent, time::Clock};
+use base::{Millis, Origin, PackedEvent, quote::Quote, time::Clock};
 use decide::forward::received_at;
 use delivery::{
     attempts::AttemptLine,
@@ -36,12 +36,14 @@ pub(super) struct ReplyExchange {
     pub(super) response: Option<Result<Reply, Withheld>>,
 }
 
-/// How an attempt's HTTP request must be sent, and how it has ended.
+/// How an attempt's request must be sent, and how it has ended.
 pub(super) struct Transport {
     pub(super) needs_new_connection: bool,
     /// `None`: no request was made.
     pub(super) outcome: Option<Outcome>,
     pub(super) status: Option<http::StatusCode>,
+    /// What the receiver has written about a failure. The attempt's [`SendResult`] has only our own words.
+    pub(super) quote: Option<Quote>,
 }
 
 /// Where an attempt is recorded for people: in the history, a trace and the status.
@@ -124,7 +126,9 @@ impl Receiver {
         // Both futures are boxed, or each attempt would have room for the larger one.
         match self {
             Self::Http(http) => Box::pin(http.send(copy, now, notes, reply, transport)).await,
-            Self::Broker(broker) => Box::pin(broker.send(copy, now, notes.warning)).await,
+            Self::Broker(broker) => {
+                Box::pin(broker.send(copy, now, notes.warning, &mut transport.quote)).await
+            }
             // Only an attempt that began before the Destination was changed comes here.
             Self::Subscribers => SendResult::Held(problem(
                 DestinationReason::Pending,

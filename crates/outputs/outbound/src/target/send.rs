@@ -11,11 +11,10 @@ use super::{
     Target,
     errors::{not_sent, request_error},
 };
-use crate::stated_time::retry_after;
-use api::destination::{ANSWER, DestinationReason};
-use base::Millis;
-use journal::outgoing::{Answer, NotSent};
-use ops::escaped::is_terminal_control;
+use crate::redact::redacted_quote;
+use api::destination::DestinationReason;
+use base::quote::Quote;
+use journal::outgoing::NotSent;
 
 /// Limits for a receiver's response. Slack answers within a second.
 pub(crate) const RESPONSE_LIMITS: Bounds = Bounds {
@@ -88,6 +87,19 @@ impl Target {
         }
     }
 
+    /// Returns the beginning of a response's body. `credentials` are those of its request.
+    pub(crate) fn quote_body(
+        &self,
+        response: &Response<Bytes>,
+        credentials: &[HeaderValue],
+    ) -> Option<Quote> {
+        if response.body().is_empty() {
+            return None;
+        }
+        let text = String::from_utf8_lossy(response.body());
+        redacted_quote(&text, |text| self.redacted(text, credentials))
+    }
+
     pub(crate) fn explain(&self, error: &fetch::Error) -> NotSent {
         if let fetch::Error::Refused { host, .. } = error
             && self.is_own_service
@@ -120,28 +132,5 @@ impl Target {
     pub(crate) fn names_service(&self) -> bool {
         let host = self.uri.host().unwrap_or_default();
         host.split('.').any(|label| label == "svc")
-    }
-}
-
-/// Converts a receiver's response: redacts secrets in its body, and cuts that to `ANSWER` characters.
-pub(crate) fn redacted_answer(
-    target: &Target,
-    response: &Response<Bytes>,
-    credentials: &[HeaderValue],
-    now: Millis,
-) -> Answer {
-    let text = String::from_utf8_lossy(response.body());
-    // The first cut leaves a margin, so that a secret that straddles the final cut is still recognised.
-    let text: String = text.trim().chars().take(2 * ANSWER).collect();
-    Answer {
-        status: response.status().as_u16(),
-        retry_after: retry_after(response, now),
-        text: target
-            .redacted(&text, credentials)
-            .replace(is_terminal_control, " ")
-            .chars()
-            .take(ANSWER)
-            .collect(),
-        host: target.host(),
     }
 }

@@ -11,8 +11,11 @@ use tokio_util::sync::CancellationToken;
 
 use self::writer::{Attempt, StatusWriter};
 use super::{
-    SharedState, away::away_subscribers, outage::OutageReporter, pace_status::Pacing,
-    status::suspended_condition,
+    SharedState,
+    away::away_subscribers,
+    outage::OutageReporter,
+    pace_status::Pacing,
+    status::{suspended_condition, with_response_advice},
 };
 use crate::{
     Context,
@@ -319,18 +322,19 @@ fn compute_status(
 ) -> DestinationStatus {
     let name = destination.name_any();
     let stored = destination.status.clone().unwrap_or_default();
-    let entries: Vec<(&Ingestor, &ForwardStatus)> = ingestors
+    let entries: Vec<(&Ingestor, ForwardStatus)> = ingestors
         .iter()
         .filter_map(|ingestor| {
             let mut entries = ingestor.status.as_ref()?.destinations.iter();
-            Some((&**ingestor, entries.find(|entry| entry.name == name)?))
+            let entry = entries.find(|entry| entry.name == name)?;
+            Some((&**ingestor, entry.clone().without_quote()))
         })
         .collect();
     let is_named = |ingestor: &Arc<Ingestor>| {
         let entries = &ingestor.spec.output.destinations;
         entries.iter().any(|entry| entry.name == name)
     };
-    let queues = || entries.iter().map(|(_, entry)| *entry).chain(orphans);
+    let queues = || entries.iter().map(|(_, entry)| entry).chain(orphans);
     let failing = queues()
         .filter(|queue| queue.is_not_working())
         .min_by_key(|queue| queue.breaking_event.is_none());
@@ -367,7 +371,6 @@ fn compute_status(
         })
         .filter_map(|queue| queue.behind_since.clone())
         .min();
-    let accepted = accepted_condition(destination);
     let generation = destination.metadata.generation;
     DestinationStatus {
         observed_generation: generation,
@@ -381,8 +384,8 @@ fn compute_status(
             ..Followed::default()
         }),
         conditions: standard_conditions(
-            &accepted,
-            &ready,
+            &accepted_condition(destination),
+            &with_response_advice(ready, destination),
             rollout(queues(), generation),
             &stored.conditions,
             generation,
@@ -463,6 +466,32 @@ mod tests {
                 .unwrap();
             assert_eq!((&*ready.status, &*ready.reason), ("False", shown));
         }
+    }
+
+    #[test]
+    fn the_text_in_a_status_of_0_7_0_is_not_copied() {
+        let manifest = serde_json::json!({ "metadata": { "name": "billing" }, "spec": { "http": { "url": "https://a.test" } } });
+        let destination: Destination = serde_json::from_value(manifest).unwrap();
+        let manifest = serde_json::json!({ "metadata": {}, "spec": { "source": {} } });
+        let mut ingestor: Ingestor = serde_json::from_value(manifest).unwrap();
+        ingestor.status.get_or_insert_default().destinations = vec![ForwardStatus {
+            name: "billing".to_owned(),
+            reason: Some("ReceiverFails".to_owned()),
+            message: Some("422 Unprocessable Entity: ann@example.com".to_owned()),
+            behind_since: Some("2026-01-01T00:00:00Z".to_owned()),
+            ..ForwardStatus::default()
+        }];
+        let faults = GatewayFaults {
+            urgent: None,
+            clock_skew: None,
+        };
+        let (ingestors, sent) = ([Arc::new(ingestor)], &mut SentCount::default());
+        let status = compute_status(&destination, &ingestors, &[], faults, sent, Millis(0));
+        let status = format!("{status:?}");
+        assert!(
+            status.contains("422") && !status.contains("ann@"),
+            "{status}"
+        );
     }
 
     #[tokio::test(start_paused = true)]

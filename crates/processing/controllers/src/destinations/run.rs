@@ -307,8 +307,7 @@ impl DestinationLoop {
     }
 
     fn mark_lagging(&mut self) {
-        let now = self.context.now().wall;
-        self.state.behind_since.get_or_insert(now);
+        self.state.mark_behind(self.context.now().wall);
     }
 
     /// Processes a gateway's result: updates the queue, the counts and the condition `Ready`. A message without

@@ -57,7 +57,6 @@ impl DestinationLoop {
         self.state.refused = Some(Refusals {
             count: count + 1,
             last: observation,
-            // The text has the receiver's answer (at most `ANSWER` characters) after its host and status code.
             answer: answer.chars().take(2 * ANSWER).collect(),
             last_time: Some(to_timestamp(now.wall).to_string()),
         });

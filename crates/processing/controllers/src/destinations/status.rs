@@ -8,7 +8,9 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::when_failed::WhenFailures;
 use crate::{
-    conditions::{ConditionState, created_at, parse_time, standard_conditions, to_timestamp},
+    conditions::{
+        ConditionState, created_at, parse_time, response_advice, standard_conditions, to_timestamp,
+    },
     kstatus::Rollout,
     observations::{self, IDLE_STATUS_INTERVAL, MAX_VISIBILITY_DELAY_MS},
     sources::cursor,
@@ -19,7 +21,7 @@ use api::{
     ingestor::Followed,
     receiver::ReceiverSpec,
 };
-use base::{LogId, Millis};
+use base::{LogId, Millis, older_messages::remove_quote};
 use journal::outgoing::Answer;
 
 /// How often a busy Destination's progress is written. If gateway and core both die, later messages are sent again.
@@ -27,6 +29,9 @@ const BUSY_STATUS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Reasons of `Ready` that mean that the receiver failed. Only a message that it accepts clears them, not a probe.
 const RECEIVER_FAILURES: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unreachable"];
+
+/// Difference between the API server's clock and a core's that isn't corrected, and a second for rounded times.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(6);
 
 /// Returns whether a Destination follows one namespace or all, as text: a stored list position fits only one of them.
 const fn scope_name(destination: &Destination) -> &'static str {
@@ -81,6 +86,10 @@ pub(super) struct SendingState {
     pub(super) spec_error: Option<String>,
     /// The last failure of another expression than `when`.
     pub(super) expression_error: Option<String>,
+    /// The stored `behind_since`, until the first unsent Observation shows whether that outage goes on.
+    stored_outage: Option<Millis>,
+    /// Its beginning if it does. A probe clears `behind_since` after a suspension, but proves no recovery.
+    continued_outage: Option<Millis>,
     pub(super) ready: ConditionState,
     /// True if the last request to the receiver failed. `Ready` may hide that while no gateway is able to send.
     pub(super) receiver_fails: bool,
@@ -91,7 +100,7 @@ impl SendingState {
     /// position (`place`) in the Observations. A new Destination begins with those created after it.
     pub(super) fn from_status(destination: &Destination) -> Self {
         let meta = &destination.metadata;
-        let status = destination.status.clone().unwrap_or_default();
+        let status = without_quotes(destination.status.clone().unwrap_or_default());
         let created = created_at(meta);
         let source = status.source.as_ref();
         // `of` is the scope for which the position was stored: one namespace, or all.
@@ -133,6 +142,8 @@ impl SendingState {
         Self {
             receiver_fails: RECEIVER_FAILURES.contains(&&*ready.reason),
             behind_since,
+            stored_outage: behind_since,
+            continued_outage: None,
             sent_up_to,
             resent_since: resend_since.map(str::to_owned),
             host: status.to,
@@ -169,6 +180,20 @@ impl SendingState {
         ConditionState::ok(DestinationReason::AsExpected, message)
     }
 
+    /// Notes an Observation that is to be sent. If the first has waited since the stored outage, that isn't over.
+    pub(super) fn note_unsent(&mut self, created_at: Millis) {
+        if let Some(since) = self.stored_outage.take()
+            && created_at <= since.plus(CLOCK_TOLERANCE)
+        {
+            self.continued_outage = Some(since);
+        }
+    }
+
+    pub(super) fn mark_behind(&mut self, now: Millis) {
+        let since = self.continued_outage.unwrap_or(now);
+        self.behind_since.get_or_insert(since);
+    }
+
     /// Records whether the Destination's receiver failed, by the outcome of a request that sent Observations to it.
     pub(super) fn record_receiver_result(&mut self, verdict: Verdict, reason: &str) {
         let fails = RECEIVER_FAILURES.contains(&reason);
@@ -176,6 +201,8 @@ impl SendingState {
         if fails || verdict == Verdict::Accepted {
             self.receiver_fails = fails;
         }
+        self.continued_outage
+            .take_if(|_| verdict == Verdict::Accepted);
     }
 
     /// Returns the status that the Destination should have. `to` is the receiver's host, `source` the watch position in
@@ -212,7 +239,7 @@ impl SendingState {
             owner: stored.and_then(|status| status.owner.clone()),
             conditions: standard_conditions(
                 &self.accepted(&destination.spec),
-                &self.ready,
+                &with_response_advice(self.ready.clone(), destination),
                 Rollout::Complete,
                 old,
                 generation,
@@ -220,6 +247,35 @@ impl SendingState {
             ),
         }
     }
+}
+
+/// Removes the receiver's text that a core of 0.7.0 has left in a status.
+fn without_quotes(mut status: DestinationStatus) -> DestinationStatus {
+    for condition in &mut status.conditions {
+        remove_quote(&condition.reason, &mut condition.message);
+    }
+    if let Some(refused) = &mut status.refused {
+        remove_quote(
+            DestinationReason::ReceiverRefuses.as_str(),
+            &mut refused.answer,
+        );
+    }
+    status
+}
+
+/// A condition that was read from the status has the advice already.
+pub(super) fn with_response_advice(
+    mut ready: ConditionState,
+    destination: &Destination,
+) -> ConditionState {
+    let meta = &destination.metadata;
+    let [namespace, name] =
+        [&meta.namespace, &meta.name].map(|it| it.as_deref().unwrap_or_default());
+    let advice = response_advice(&ready.reason, namespace, name);
+    if !ready.message.ends_with(&advice) {
+        ready.message.push_str(&advice);
+    }
+    ready
 }
 
 /// Returns `Ready` of a Destination with `enabled: false`. It is true, since the Destination does what its spec says.
@@ -250,10 +306,11 @@ pub(super) fn write_delay(
     }
     let behind = |status: &DestinationStatus| status.source.as_ref()?.behind_since.clone();
     // An older CRD drops `refused.lastTime`, which must not cause one write after the other.
-    let refused_count = |status: &DestinationStatus| status.refused.as_ref().map(|it| it.count);
+    let refused =
+        |status: &DestinationStatus| status.refused.clone().map(|it| (it.count, it.answer));
     let is_urgent = without_error_texts(before) != without_error_texts(after)
         || before.to != after.to
-        || refused_count(before) != refused_count(after)
+        || refused(before) != refused(after)
         || behind(before) != behind(after);
     let has_sent = before.sent != after.sent;
     // A chat doesn't deduplicate messages, so each one is recorded at once, lest the next owner repeat it.
@@ -287,7 +344,6 @@ pub(super) fn ready_after_answer(
     is_probe: bool,
 ) -> ConditionState {
     let host = &answer.host;
-    let failure = || format!("{host} answered {}: {}", answer.status, answer.text);
     match verdict {
         Verdict::Accepted if is_probe => ConditionState::ok(
             DestinationReason::AsExpected,
@@ -297,8 +353,12 @@ pub(super) fn ready_after_answer(
             DestinationReason::AsExpected,
             format!("{host} takes Observations"),
         ),
-        Verdict::Refused => ConditionState::not_ok(DestinationReason::ReceiverRefuses, failure()),
-        Verdict::Failed => ConditionState::not_ok(DestinationReason::ReceiverFails, failure()),
+        Verdict::Refused => {
+            ConditionState::not_ok(DestinationReason::ReceiverRefuses, answer.summary())
+        }
+        Verdict::Failed => {
+            ConditionState::not_ok(DestinationReason::ReceiverFails, answer.summary())
+        }
     }
 }
 
@@ -349,6 +409,55 @@ mod tests {
             let delay = write_delay(destination.status.as_ref(), &status, false);
             assert_eq!(delay, Some(expected));
             destination.status = Some(status);
+        }
+    }
+
+    #[test]
+    fn a_status_of_0_7_0_loses_the_receivers_text_at_once() {
+        let (mut destination, said) = (destination(), "a.test answered 422: ann@example.com");
+        let mut older = SendingState::from_status(&destination);
+        older.ready = ConditionState::not_ok(DestinationReason::ReceiverRefuses, said);
+        older.refused = Some(Refusals {
+            answer: said.to_owned(),
+            ..Refusals::default()
+        });
+        for ready in [older.ready.clone(), suspended_condition(&destination)] {
+            older.ready = ready;
+            let stored = older.status(&destination, Millis(0));
+            destination.status = Some(stored.clone());
+            let status = SendingState::from_status(&destination).status(&destination, Millis(0));
+            assert!(!format!("{status:?}").contains("ann@"), "{status:?}");
+            assert_eq!(
+                write_delay(Some(&stored), &status, false),
+                Some(Duration::ZERO)
+            );
+            destination.status = Some(status.clone());
+            let again = SendingState::from_status(&destination).status(&destination, Millis(0));
+            assert_eq!(again, status);
+        }
+    }
+
+    #[test]
+    fn an_outage_goes_on_after_a_probe_while_its_observation_waits() {
+        let (since, now) = (Millis(100_000), Millis(900_000));
+        let mut destination = destination();
+        destination.status.get_or_insert_default().source = Some(Followed {
+            behind_since: Some(to_timestamp(since).to_string()),
+            ..Followed::default()
+        });
+        for (created_at, was_accepted, expected) in [
+            (Millis(99_000), false, since),
+            (Millis(99_000), true, now),
+            (Millis(800_000), false, now),
+        ] {
+            let mut state = SendingState::from_status(&destination);
+            state.behind_since = None;
+            state.note_unsent(created_at);
+            if was_accepted {
+                state.record_receiver_result(Verdict::Accepted, "AsExpected");
+            }
+            state.mark_behind(now);
+            assert_eq!(state.behind_since, Some(expected));
         }
     }
 

@@ -20,12 +20,18 @@ pub(super) struct PrunedFields {
     dropped_repeats: bool,
     destination_generations: bool,
     unhandled_events: bool,
+    earlier_failures: bool,
 }
 
 fn names_unhandled_events(status: &IngestorStatus) -> bool {
     let mut entries = status.destinations.iter();
     status.unhandled_dead_letters.is_some()
         || entries.any(|it| it.breaking_event.is_some() || it.last_dead_letter_time.is_some())
+}
+
+fn remembers_earlier_failures(status: &IngestorStatus) -> bool {
+    let (mut entries, mut refusals) = (status.destinations.iter(), status.refused_requests.iter());
+    entries.any(|it| it.was_behind_since.is_some()) || refusals.any(|it| !it.counted.is_empty())
 }
 
 impl PrunedFields {
@@ -42,6 +48,11 @@ impl PrunedFields {
             entries.any(|it| it.observed_generation.is_some())
         };
         let losses = [
+            (
+                &mut self.earlier_failures,
+                remembers_earlier_failures(written) && !remembers_earlier_failures(stored),
+                "count refused requests through a restart, or date an outage through a suspension",
+            ),
             (
                 &mut self.unhandled_events,
                 names_unhandled_events(written) && !names_unhandled_events(stored),
@@ -96,6 +107,14 @@ impl PrunedFields {
         if self.waiting_and_refused {
             status.waiting.clear();
             status.refused_requests.clear();
+        }
+        if self.earlier_failures {
+            for entry in &mut status.destinations {
+                entry.was_behind_since = None;
+            }
+            for entry in &mut status.refused_requests {
+                entry.counted.clear();
+            }
         }
         if self.destination_generations {
             for entry in &mut status.destinations {

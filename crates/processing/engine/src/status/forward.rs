@@ -6,7 +6,7 @@ use api::ingestor::{
     DESTINATIONS_IN_STATUS, Forward, ForwardStatus, ForwardTotals,
     forward_reasons::{DESTINATION_BEHIND, EVENTS_DROPPED, GATEWAY_OUTDATED},
 };
-use controllers::conditions::ConditionState;
+use controllers::conditions::{ConditionState, response_advice};
 use journal::facts::ForwardState;
 
 /// Returns `status.destinations`. Counts never fall: a journal may be gone, or never have been reached.
@@ -14,7 +14,8 @@ pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
     let stored = inputs.ingestor.status.as_ref();
     let stored = stored.map_or(&[][..], |status| &status.destinations);
     let Some(report) = inputs.facts.filter(|_| inputs.whole) else {
-        return stored.to_vec();
+        let entries = stored.iter().cloned();
+        return entries.map(ForwardStatus::without_quote).collect();
     };
     // The events of a gateway that is gone still wait, but only the stored status knows for which Destination.
     let is_partial = inputs.waiting.iter().any(|it| it.missing_since.is_some());
@@ -47,6 +48,8 @@ pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
                 .map(|at| to_timestamp(at).to_string())
                 .max(stored.last_dead_letter_time),
             behind_since: state.behind_since.map(|at| to_timestamp(at).to_string()),
+            // `outages::remember` sets it.
+            was_behind_since: None,
         }
     };
     report
@@ -125,8 +128,10 @@ pub(super) fn behind_condition(inputs: &StatusInputs<'_>) -> Option<ConditionSta
             state.explained_failure()?,
         );
         let (name, reason, message) = (name_and_host(state), &failure.reason, &failure.message);
+        let namespace = inputs.ingestor.metadata.namespace.as_deref();
+        let advice = response_advice(reason, namespace.unwrap_or_default(), &state.name);
         Some(format!(
-            "events haven't reached the Destination {name} since {since}, and are waiting on disk. {reason}: {message}"
+            "events haven't reached the Destination {name} since {since}, and are waiting on disk. {reason}: {message}{advice}"
         ))
     };
     let messages: Vec<_> = inputs
@@ -263,7 +268,23 @@ mod tests {
                 .message
                 .contains("billing since 1970-01-01T00:00:02Z")
         );
-        assert!(degraded.message.ends_with("503 at 2000"));
+        let advice = "503 at 2000. `zen-fabric describe destination billing -n ";
+        assert!(degraded.message.contains(advice));
+    }
+
+    #[test]
+    fn a_status_of_0_7_0_loses_the_receivers_text_before_any_gateway_reports() {
+        let mut older = gateway(0, 1, Some(0));
+        older.destinations[0].failure.as_mut().unwrap().message =
+            "409 Conflict: ann@example.com".into();
+        let stored = status(vec![older], None, &[]);
+        assert!(format!("{stored:?}").contains("ann@"));
+        let taken_over = status(Vec::new(), Some(&stored), &[]);
+        assert!(!format!("{taken_over:?}").contains("ann@"));
+        assert_eq!(
+            taken_over.destinations[0].message.as_deref(),
+            Some("409 Conflict")
+        );
     }
 
     #[test]

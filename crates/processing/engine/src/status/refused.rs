@@ -1,12 +1,16 @@
 //! Computes the part of an Ingestor's status that reports refused requests. It does no I/O.
 //!
-//! Gateways count since they were started. The status remembers the last request of each reason beyond
-//! that, so that an update of the fleet doesn't wipe out what somebody still looks for.
+//! Gateways count since they were started. The status adds up how far each of their counters has risen, and remembers
+//! the last request of each reason, so that an update of the fleet doesn't wipe out what somebody still looks for.
+
+use std::collections::BTreeMap;
 
 use k8s_openapi::jiff::Timestamp;
 
 use super::{StatusInputs, saturating_i64, to_timestamp};
-use api::ingestor::{REFUSALS, REFUSED_MESSAGE, RefusedRequests};
+use api::ingestor::{
+    CountedRefusals, REFUSAL_COUNTERS, REFUSALS, REFUSED_MESSAGE, RefusedRequests,
+};
 use base::Millis;
 use journal::facts::RefusedRequests as GatewayRefusals;
 
@@ -15,6 +19,9 @@ pub(super) const SHOWN_FOR_SECS: i64 = 7 * 86_400;
 
 /// After this time without a request, a reason causes another Kubernetes Event. API servers keep Events for an hour.
 const EVENT_AGAIN_SECS: i64 = 3_600;
+
+/// Number of counters that stay after their gateway has gone, so that they aren't added twice if it was only away.
+const ABSENT_COUNTERS_KEPT: usize = 16;
 
 /// Longest note of a Kubernetes Event, in characters; API servers take 1,024 bytes.
 const MAX_NOTE_CHARS: usize = 500;
@@ -32,7 +39,7 @@ pub(super) fn refused_requests(inputs: &StatusInputs<'_>) -> Vec<RefusedRequests
 }
 
 /// Merges the gateways' counts of refused requests (`reported`) with those in the status (`stored_entries`), by reason
-/// and newest first. A count may fall only if all gateways have reported (`is_complete`). Old reasons expire.
+/// and newest first. `is_complete`: all gateways have reported. No count falls, but old reasons expire.
 pub(super) fn merge_refusals(
     reported: &[GatewayRefusals],
     stored_entries: &[RefusedRequests],
@@ -47,21 +54,18 @@ pub(super) fn merge_refusals(
         else {
             continue;
         };
-        let count = entry.count.max(if is_complete { 0 } else { stored.count });
+        let (count, counted) = add_counters(entry, stored, is_complete);
         // The stored request may be newer, if the gateway that refused it is gone.
         if unix_seconds(&stored.last_time) > unix_seconds(&entry.last_time) {
             entry.clone_from(stored);
         }
-        entry.count = count;
+        (entry.count, entry.counted) = (count, counted);
     }
     let is_reported = |reason: &str| reported.iter().any(|entry| entry.reason == reason);
     let only_stored = stored_entries
         .iter()
         .filter(|stored| !is_reported(&stored.reason));
-    entries.extend(only_stored.map(|stored| RefusedRequests {
-        count: if is_complete { 0 } else { stored.count },
-        ..stored.clone()
-    }));
+    entries.extend(only_stored.cloned());
     let now_secs = now.0.div_euclid(1_000);
     entries
         .retain(|entry| now_secs.saturating_sub(unix_seconds(&entry.last_time)) < SHOWN_FOR_SECS);
@@ -69,6 +73,36 @@ pub(super) fn merge_refusals(
     entries.sort_by(|a, b| (&b.last_time, &a.reason).cmp(&(&a.last_time, &b.reason)));
     entries.truncate(REFUSALS);
     entries
+}
+
+/// Returns the stored count plus the rise of each reported counter, and the counters that this includes.
+fn add_counters(
+    reported: &RefusedRequests,
+    stored: &RefusedRequests,
+    is_complete: bool,
+) -> (i64, Vec<CountedRefusals>) {
+    let mut counted = reported.counted.clone();
+    // A core of 0.7.0 has stored the sum of the running gateways, without its parts.
+    if stored.counted.is_empty() {
+        counted.retain(|_| is_complete);
+        return (stored.count.max(reported.count), counted);
+    }
+    let mut count = stored.count;
+    for counter in &mut counted {
+        let before = stored.counted.iter().find(|it| it.id == counter.id);
+        let before = before.map_or(0, |it| it.count);
+        counter.count = counter.count.max(before);
+        count = count.saturating_add(counter.count - before);
+    }
+    let is_absent = |old: &&CountedRefusals| reported.counted.iter().all(|it| it.id != old.id);
+    let kept = if is_complete {
+        ABSENT_COUNTERS_KEPT
+    } else {
+        REFUSAL_COUNTERS
+    };
+    counted.extend(stored.counted.iter().filter(is_absent).take(kept).cloned());
+    counted.truncate(REFUSAL_COUNTERS);
+    (count, counted)
 }
 
 /// Returns the text of a Kubernetes Event about refused requests; `None`: there is nothing new. It lists the
@@ -95,7 +129,17 @@ pub(crate) fn new_refusals_note(
 }
 
 fn to_status_entry(reported: &GatewayRefusals) -> RefusedRequests {
+    let mut by_id = BTreeMap::<u64, u64>::new();
+    for counter in &reported.counters {
+        let sum = by_id.entry(counter.id).or_default();
+        *sum = sum.saturating_add(counter.count);
+    }
+    let counted = by_id.into_iter().map(|(id, count)| CountedRefusals {
+        id: format!("{id:x}"),
+        count: saturating_i64(count),
+    });
     RefusedRequests {
+        counted: counted.take(REFUSAL_COUNTERS).collect(),
         reason: truncate_chars(&reported.reason, 64),
         count: saturating_i64(reported.count),
         last_time: to_timestamp(reported.last_at).to_string(),
@@ -117,6 +161,10 @@ pub(super) fn unix_seconds(time: &str) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use journal::{
+        facts::{IngestorState, RefusalCounter},
+        totals,
+    };
 
     fn reported(reason: &'static str, count: u64, at: i64) -> GatewayRefusals {
         GatewayRefusals {
@@ -126,6 +174,65 @@ mod tests {
             client: "192.0.2.1".into(),
             request_id: format!("id-{at}"),
             detail: "no".into(),
+            counters: vec![RefusalCounter { id: 1, count }],
+        }
+    }
+
+    /// Returns the status after reports of one reason, as each gateway's counter and its count.
+    fn after(
+        stored: &[RefusedRequests],
+        counters: &[(u64, u64)],
+        is_complete: bool,
+    ) -> Vec<RefusedRequests> {
+        let gateway = |&(id, count): &(u64, u64)| IngestorState {
+            refused_requests: vec![GatewayRefusals {
+                counters: vec![RefusalCounter { id, count }],
+                ..reported("stale", count, 0)
+            }],
+            ..IngestorState::default()
+        };
+        let facts = totals::merge(counters.iter().map(gateway)).unwrap_or_default();
+        merge_refusals(&facts.refused_requests, stored, is_complete, Millis(0))
+    }
+
+    #[test]
+    fn each_refusal_counts_once_through_restarts_and_absences() {
+        let mut status = Vec::new();
+        for (counters, count) in [
+            (&[(1, 60), (2, 40)][..], 100),
+            (&[(2, 40), (1, 61)], 101),
+            // The second gateway is away, and returns.
+            (&[(1, 61)], 101),
+            (&[(1, 61), (2, 42)], 103),
+            // Both restart, and one soon has more than before.
+            (&[], 103),
+            (&[(3, 1), (4, 70)], 174),
+        ] {
+            status = after(&status, counters, true);
+            assert_eq!(status[0].count, count, "{counters:?}");
+            assert_eq!(after(&status, counters, true), status);
+        }
+        for id in 5..100 {
+            status = after(&status, &[(id, 1)], true);
+        }
+        assert_eq!(
+            (status[0].count, status[0].counted.len()),
+            (269, 1 + ABSENT_COUNTERS_KEPT)
+        );
+    }
+
+    #[test]
+    fn a_count_of_0_7_0_is_neither_lost_nor_doubled() {
+        let mut status = after(&[], &[(0, 60), (0, 40)], true);
+        status[0].counted.clear();
+        for (counters, is_complete, count) in [
+            (&[(0, 60)][..], false, 100),
+            (&[(0, 60), (0, 40)], true, 100),
+            (&[(0, 60), (7, 2)], true, 102),
+            (&[(7, 2), (8, 3)], true, 105),
+        ] {
+            status = after(&status, counters, is_complete);
+            assert_eq!(status[0].count, count, "{counters:?}");
         }
     }
 
@@ -146,12 +253,12 @@ mod tests {
         assert_eq!(merge_refusals(&all, &first, true, now), first);
         let unsure = merge_refusals(&[reported("stale", 1, 90)], &first, false, now);
         assert_eq!(brief(&unsure), both, "a gateway isn't reached yet");
-        let anew = merge_refusals(&[reported("stale", 1, 190)], &first, true, now);
-        let with_latest_request = [("stale", 1, "id-190"), ("bad_signature", 0, "id-150")];
+        let anew = merge_refusals(&[reported("stale", 4, 190)], &first, true, now);
+        let with_latest_request = [("stale", 4, "id-190"), ("bad_signature", 3, "id-150")];
         assert_eq!(brief(&anew), with_latest_request);
         let after = Millis((150 + SHOWN_FOR_SECS) * 1_000);
         let week = merge_refusals(&[], &anew, true, after);
-        assert_eq!(brief(&week), [("stale", 0, "id-190")]);
+        assert_eq!(brief(&week), [("stale", 4, "id-190")]);
     }
 
     #[test]

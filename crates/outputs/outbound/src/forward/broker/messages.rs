@@ -3,21 +3,33 @@
 use brokers::{Error, ErrorKind, KafkaTarget, NatsTarget, Settings, Target};
 use secrecy::ExposeSecret as _;
 
-use crate::{forward::health::problem, redact::redacted, target::errors::tls_advice};
+use crate::{
+    forward::health::problem,
+    redact::{redacted, redacted_quote},
+    target::errors::tls_advice,
+};
 use api::destination::DestinationReason;
+use base::quote::Quote;
 use journal::facts::ForwardProblem;
 
-/// Says what is wrong and what to do, and adds the broker's own words without the Destination's secret.
-pub(super) fn explain(error: &Error, settings: &Settings) -> ForwardProblem {
+/// A broker's failure in our own words, and in the broker's. Neither has the Destination's secret.
+#[derive(Clone)]
+pub(in crate::forward) struct Explained {
+    pub(in crate::forward) problem: ForwardProblem,
+    pub(in crate::forward) quote: Option<Quote>,
+}
+
+/// Says what is wrong and what to do.
+pub(super) fn explain(error: &Error, settings: &Settings) -> Explained {
     explain_at(error, settings, "")
 }
 
 /// Explains an error of an event whose subject comes from `tokens`.
-pub(super) fn explain_subject(error: &Error, settings: &Settings) -> ForwardProblem {
+pub(super) fn explain_subject(error: &Error, settings: &Settings) -> Explained {
     explain_at(error, settings, " with an event's tokens")
 }
 
-fn explain_at(error: &Error, settings: &Settings, subject_suffix: &str) -> ForwardProblem {
+fn explain_at(error: &Error, settings: &Settings, subject_suffix: &str) -> Explained {
     let (broker, field, place, size_limits) = match &settings.target {
         Target::Kafka(KafkaTarget { topic, .. }) => (
             "Kafka",
@@ -89,11 +101,26 @@ fn explain_at(error: &Error, settings: &Settings, subject_suffix: &str) -> Forwa
             format!("{broker} fails on {place}"),
         ),
     };
-    let detail = match settings.login_secret() {
-        Some(secret) => redacted(&error.detail, secret.expose_secret()),
-        None => error.detail.clone(),
+    with_details(reason, &text, error, settings)
+}
+
+fn with_details(
+    reason: DestinationReason,
+    text: &str,
+    error: &Error,
+    settings: &Settings,
+) -> Explained {
+    let redact = |text: &str| match settings.login_secret() {
+        Some(secret) => redacted(text, secret.expose_secret()),
+        None => text.to_owned(),
     };
-    problem(reason, &format!("{text} ({detail})"))
+    let problem = match error.detail.as_str() {
+        "" => problem(reason, text),
+        detail => problem(reason, &format!("{text}: {}", redact(detail))),
+    };
+    let quote = error.quote.as_ref();
+    let quote = quote.and_then(|it| redacted_quote(it.expose(), redact));
+    Explained { problem, quote }
 }
 
 fn connection_advice(error: &Error, settings: &Settings, field: &str) -> String {
@@ -114,12 +141,15 @@ fn connection_advice(error: &Error, settings: &Settings, field: &str) -> String 
 }
 
 /// Explains why a topic or stream that took events a moment ago doesn't answer.
-pub(super) fn explain_election(settings: &Settings) -> ForwardProblem {
+pub(super) fn explain_election(settings: &Settings) -> Explained {
     let message = format!(
         "the topic or stream at {} took events until now, and doesn't answer: it is electing a leader, or was deleted",
         settings.addresses.join(",")
     );
-    problem(DestinationReason::ReceiverFails, &message)
+    Explained {
+        problem: problem(DestinationReason::ReceiverFails, &message),
+        quote: None,
+    }
 }
 
 #[cfg(test)]
@@ -129,7 +159,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quoted_secret_is_hidden() {
+    fn the_brokers_words_stay_apart_and_lose_the_secret() {
         let settings = Settings {
             addresses: vec!["nats:4222".into()],
             tls: None,
@@ -141,11 +171,14 @@ mod tests {
         };
         let error = Error {
             kind: ErrorKind::Refused,
-            detail: "unknown token t0ken-of-the-shop".into(),
+            detail: "authorization violation".into(),
+            quote: Quote::new("unknown token t0ken-of-the-shop"),
         };
+        let Explained { problem, quote } = explain(&error, &settings);
         assert_eq!(
-            explain(&error, &settings).message,
-            "NATS at nats:4222 refuses the login, or its right to write to the subject hooks (unknown token …)"
+            problem.message,
+            "NATS at nats:4222 refuses the login, or its right to write to the subject hooks: authorization violation"
         );
+        assert_eq!(quote.unwrap().expose(), "unknown token …");
     }
 }

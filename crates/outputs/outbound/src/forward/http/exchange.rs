@@ -12,10 +12,11 @@ use crate::{
         receiver::Transport,
         send_result::SendResult,
     },
-    target::send::redacted_answer,
+    redact::redacted_quote,
+    stated_time::retry_after,
 };
-use api::destination::{ANSWER, DestinationReason};
-use decide::text::clip;
+use api::destination::DestinationReason;
+use base::quote::Quote;
 use delivery::{
     pace::Outcome,
     schedule::{Failure, FailureCause},
@@ -73,32 +74,33 @@ impl HttpReceiver {
         })
     }
 
-    pub(super) fn failure_of(
+    /// Returns what a response that is no success says: the target of a redirect, or else its body.
+    pub(super) fn quote_of(
         &self,
         response: &Response<Bytes>,
         credentials: &[HeaderValue],
-    ) -> SendResult {
+    ) -> Option<Quote> {
+        match redirect_target(response) {
+            Some(url) => redacted_quote(&format!("Location: {url}"), |text| {
+                self.target.redacted(text, credentials)
+            }),
+            None => self.target.quote_body(response, credentials),
+        }
+    }
+
+    pub(super) fn failure_of(&self, response: &Response<Bytes>) -> SendResult {
         let status = response.status();
-        let answer = redacted_answer(&self.target, response, credentials, self.client.clock.now());
-        let message = if status.is_redirection() {
-            let location = response
-                .headers()
-                .get(LOCATION)
-                .and_then(|it| it.to_str().ok());
-            // The query of a login page may have a credential.
-            let location = location
-                .and_then(|url| url.split('?').next())
-                .unwrap_or("no URL");
-            let location = self.target.redacted(&clip(location, ANSWER), credentials);
-            let advice = self.target.redirect_advice(&location);
-            format!(
-                "{status} to {location}: redirects aren't followed, so put the final URL into spec.http.url{advice}"
-            )
-        } else if answer.text.is_empty() {
-            status.to_string()
-        } else {
-            format!("{status}: {}", answer.text)
+        let mut message = match status.canonical_reason() {
+            Some(_) => status.to_string(),
+            None => status.as_str().to_owned(),
         };
+        if status.is_redirection() {
+            let url = redirect_target(response).unwrap_or_default();
+            message.push_str(
+                ", and redirects aren't followed, so put the final URL into spec.http.url",
+            );
+            message.push_str(self.target.redirect_advice(url));
+        }
         if self.settings.sends_once {
             return unrepeatable(&message);
         }
@@ -110,13 +112,13 @@ impl HttpReceiver {
                 ));
             }
             Rejection::OneTooMany => {
-                "; it has rejected five events in a row, so giveUpOn applies again after its next success"
+                "; it has rejected five events, so giveUpOn applies again after its next success"
             }
             Rejection::None => "",
         };
         let failure = Failure {
             is_rate_limit: status == StatusCode::TOO_MANY_REQUESTS,
-            retry_after: answer.retry_after,
+            retry_after: retry_after(response, self.client.clock.now()),
             cause: FailureCause::Other,
         };
         SendResult::Failed(
@@ -127,6 +129,13 @@ impl HttpReceiver {
             ),
         )
     }
+}
+
+/// Returns a redirect's URL without its query, in which a login page may have a credential.
+fn redirect_target(response: &Response<Bytes>) -> Option<&str> {
+    let location = response.headers().get(LOCATION);
+    let location = location.filter(|_| response.status().is_redirection())?;
+    location.to_str().ok()?.split('?').next()
 }
 
 fn unrepeatable(failure: &str) -> SendResult {

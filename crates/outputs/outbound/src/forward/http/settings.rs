@@ -2,10 +2,7 @@
 
 use std::{
     collections::HashMap,
-    sync::{
-        Arc,
-        atomic::{AtomicU32, Ordering::Relaxed},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -17,7 +14,7 @@ use kube::ResourceExt as _;
 use parking_lot::Mutex;
 use secrecy::{ExposeSecret as _, SecretString};
 
-use super::{HttpClient, login::Login, oauth::TokenSource};
+use super::{HttpClient, login::Login, oauth::TokenSource, rejections::Rejections};
 use crate::forward::{
     health::{problem, problem_of_field},
     no_receiver::NoReceiver,
@@ -35,9 +32,6 @@ use delivery::{
     shape::{Shape, header_value},
 };
 use journal::facts::ForwardProblem;
-
-/// Number of events that `giveUpOn` gives up without a success between them.
-const MAX_REJECTIONS_IN_A_ROW: u32 = 5;
 
 /// Time for which settings outlast their last lookup. A queue without a token looks up every ten seconds.
 const UNUSED_KEPT_FOR: Duration = Duration::from_mins(1);
@@ -76,8 +70,8 @@ pub(super) struct Settings {
     /// True with `retryOn: ConnectFailure`.
     pub(super) sends_once: bool,
     has_fixed_pace: bool,
-    give_up_on: Vec<u16>,
-    rejections_in_a_row: AtomicU32,
+    pub(super) give_up_on: Vec<u16>,
+    pub(super) rejections: Mutex<Rejections>,
 }
 
 impl Settings {
@@ -128,7 +122,7 @@ impl Settings {
             sends_once: spec.retry_on == Some(RetryOn::ConnectFailure),
             has_fixed_pace: spec.pace == Some(Pace::Fixed),
             give_up_on: spec.give_up_on.clone(),
-            rejections_in_a_row: AtomicU32::new(0),
+            rejections: Mutex::default(),
         })
     }
 
@@ -149,7 +143,9 @@ impl Settings {
     }
 
     pub(super) fn record_success(&self) {
-        self.rejections_in_a_row.store(0, Relaxed);
+        if !self.give_up_on.is_empty() {
+            self.rejections.lock().record_success();
+        }
     }
 
     /// Counts an answer if `giveUpOn` has its status.
@@ -157,13 +153,10 @@ impl Settings {
         if !self.give_up_on.contains(&status.as_u16()) {
             return Rejection::None;
         }
-        let one_more = |count| (count < MAX_REJECTIONS_IN_A_ROW).then_some(count + 1);
-        match self
-            .rejections_in_a_row
-            .fetch_update(Relaxed, Relaxed, one_more)
-        {
-            Ok(_) => Rejection::Final,
-            Err(_) => Rejection::OneTooMany,
+        if self.rejections.lock().record_rejection() {
+            Rejection::Final
+        } else {
+            Rejection::OneTooMany
         }
     }
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::{forward::health::problem, stated_time};
 use api::destination::DestinationReason;
 use base::{Millis, backoff::doubled};
+use delivery::error_codes::is_error_code;
 use journal::facts::ForwardProblem;
 
 /// Shortest time between two requests for a token.
@@ -40,9 +41,6 @@ const END_FIELDS: [&str; 6] = [
 /// Maximum length of a token, in bytes. Few servers take a longer header.
 const MAX_TOKEN_BYTES: usize = 16 * 1_024;
 
-/// The registered error codes have up to 30 characters. Anything longer is prose, which may quote the request.
-const MAX_ERROR_BYTES: usize = 64;
-
 pub(super) struct Token {
     /// Value of the header `authorization`.
     header: HeaderValue,
@@ -52,7 +50,7 @@ pub(super) struct Token {
 }
 
 impl Token {
-    /// Reads the answer of a token endpoint (RFC 6749, 5.1 and 5.2). The error has only the status and the field `error`.
+    /// Reads the answer of a token endpoint (RFC 6749, 5.1 and 5.2). The error has only the status and an error code.
     pub(super) fn from_answer(
         status: StatusCode,
         body: &[u8],
@@ -62,15 +60,13 @@ impl Token {
         let text = |field| answer.get(field).and_then(Value::as_str);
         let token = text("access_token").filter(|token| status.is_success() && !token.is_empty());
         let Some(token) = token else {
-            return Err(
-                match text("error").filter(|error| error.len() <= MAX_ERROR_BYTES) {
-                    Some(error) => format!("{status}, {error}"),
-                    None if status.is_success() => {
-                        format!("{status}, but no JSON with an access_token")
-                    }
-                    None => status.to_string(),
-                },
-            );
+            return Err(match text("error").filter(|error| is_error_code(error)) {
+                Some(error) => format!("{status}, {error}"),
+                None if status.is_success() => {
+                    format!("{status}, but no JSON with an access_token")
+                }
+                None => status.to_string(),
+            });
         };
         // Apigee writes `BearerToken`.
         let is_bearer =
@@ -455,6 +451,11 @@ mod tests {
                 401,
                 json!({ "error": "invalid_client", "error_description": "s3cret" }),
                 "401 Unauthorized, invalid_client",
+            ),
+            (
+                400,
+                json!({ "error": "no user ann@example.com" }),
+                "400 Bad Request",
             ),
             (
                 500,

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
 
-use super::{JOURNAL_RETRY, QueueTask, route::Route, steps::to_letter};
+use super::{JOURNAL_RETRY, QueueTask, route::Route};
 use crate::forward::health::status_text;
 use base::{Letter, Position};
 use delivery::{
@@ -34,7 +34,8 @@ impl QueueTask {
         otherwise: AttemptEnd,
     ) {
         let number = self.number_of(&attempt);
-        let letter = (letter, self.last_failed_status);
+        let to_store = self.quoting_letter(attempt.journal_position, &letter);
+        let letter = (letter, to_store);
         let storing = Arc::clone(&self.queue).give_up((attempt, number), line, letter, otherwise);
         self.steps.push(storing.boxed());
     }
@@ -71,7 +72,7 @@ impl QueueTask {
             self.refused_letter = Some(RefusedLetter {
                 position: attempt.journal_position,
                 event_bytes,
-                letter: to_letter(&letter),
+                letter: self.quoting_letter(attempt.journal_position, &letter),
                 check_at: now + wait,
             });
         }

@@ -49,6 +49,7 @@ impl QueueTask {
                 needs_new_connection: attempt.needs_new_connection(),
                 outcome: None,
                 status: None,
+                quote: None,
             },
             suspect: attempt.follows_hold().then(id).flatten(),
         }
@@ -77,7 +78,6 @@ impl QueueTask {
         });
         let Some(failure) = failure else { return };
         self.last_failed_outcome = request.transport.outcome;
-        self.last_failed_status = request.transport.status;
         if let (NextAttempt::AfterHold(_, Hold::Long), Some(id)) = (verdict.next, request.suspect) {
             if self.breaking_events.len() < MAX_BREAKING_EVENTS {
                 self.breaking_events

@@ -5,7 +5,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use tracing::{info, warn};
 
 use super::{QueueTask, route::Route};
-use crate::forward::health::{BEHIND_AFTER, Hindrance, QueueHealth, cause_for_log, problem};
+use crate::forward::health::{BEHIND_AFTER, Hindrance, QueueHealth, problem};
 use api::destination::DestinationReason;
 use delivery::schedule::Trouble;
 use journal::facts::ForwardProblem;
@@ -182,10 +182,7 @@ impl QueueTask {
         let destination = &spec.forward.destination;
         match (&health.failure, self.has_logged_outage) {
             (Some(failure), false) if health.behind_since.is_some() && !self.queue.is_empty() => {
-                let (reason, cause) = (
-                    &failure.reason,
-                    cause_for_log(failure, self.last_failed_status),
-                );
+                let (reason, cause) = (&failure.reason, &failure.message);
                 warn!(%namespace, %ingestor, %destination, %reason, %cause, "events don't reach a Destination, and wait on disk");
                 self.has_logged_outage = true;
             }

@@ -42,6 +42,7 @@ impl QueueTask {
             };
             Some((position, state))
         };
+        let response = |event: &Position| Some((*event, self.responses.get(*event)?.clone()));
         let is_failing = self.schedule.failing_count() > 0;
         let answer = QueueAnswer {
             retries: self.schedule.planned_retries().filter_map(state).collect(),
@@ -50,6 +51,7 @@ impl QueueTask {
                 Route::Unread | Route::Open(_) => self.sharing_problem(),
             },
             last_failure: self.last_failure.clone().filter(|_| is_failing),
+            responses: request.positions.iter().filter_map(response).collect(),
         };
         // The caller may have stopped waiting.
         drop(request.reply.send(answer));

@@ -83,6 +83,7 @@ impl QueueTask {
                 }
             }
             Step::Sent(mut attempt, request, result, line) => {
+                self.record_response(attempt.journal_position, &request.transport, &result);
                 self.end_request(&mut attempt, request, &result);
                 self.on_sent(attempt, result, line, now);
             }
@@ -123,6 +124,7 @@ impl QueueTask {
                 self.interruptions.remove(&position);
                 self.unrepeatable.remove(&position);
                 self.breaking_events.remove(&position);
+                self.responses.remove(position);
             }
             AttemptEnd::Failed(_) | AttemptEnd::Postponed(_) => {}
         }

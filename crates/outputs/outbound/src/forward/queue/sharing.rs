@@ -81,7 +81,7 @@ impl Publisher for Queue {
         match note.end {
             End::Stays => {}
             End::Sent => self.count_shared(note.copy),
-            End::DeadLetter(letter) => self.report_dead_letter(letter, None, line.as_deref()),
+            End::DeadLetter(letter) => self.report_dead_letter(letter, line.as_deref()),
             End::Dropped(loss) => self.report_loss(loss),
         }
     }

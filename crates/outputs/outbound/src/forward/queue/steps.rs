@@ -2,7 +2,6 @@
 
 use std::{sync::Arc, time::Duration};
 
-use http::StatusCode;
 use parking_lot::Mutex;
 use tracing::warn;
 
@@ -10,7 +9,7 @@ use super::{lease::while_leased, paced::PacedRequest};
 use crate::{
     forward::{
         Shared,
-        health::{cause_for_log, status_text},
+        health::status_text,
         limiter::{Limiter, Ticket},
         link::QueueLink,
         lookup::{self, Lookup},
@@ -24,7 +23,7 @@ use api::{
     condition::Reason,
     ingestor::forward_reasons::{EVENTS_DROPPED, SHAPING_WARNING},
 };
-use base::{IngestorUid, Letter, Origin, PackedEvent, Position};
+use base::{IngestorUid, Letter, Origin, PackedEvent, Position, quote::expose_after};
 use delivery::{
     attempts::AttemptLine,
     schedule::{Attempt, AttemptEnd, Backlog, Queued},
@@ -145,7 +144,11 @@ impl Queue {
     }
 
     pub(super) async fn look_up(self: Arc<Self>, current: Option<Receiver>) -> Step {
-        Step::LookedUp(Box::pin(lookup::look_up(&self.shared, &self.link, current)).await)
+        let lookup = Box::pin(lookup::look_up(&self.shared, &self.link, current)).await;
+        if let Ok(receiver) = &lookup.receiver {
+            self.recall_rejections(receiver).await;
+        }
+        Step::LookedUp(lookup)
     }
 
     /// Takes room in the gateway's budget for as many of these attempts as it has now.
@@ -258,7 +261,8 @@ impl Queue {
                 line.sent = is_sent;
                 line.millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX);
                 let problem = result.problem().filter(|_| line.status.is_none());
-                line.error = problem.map(|problem| problem.message.clone());
+                let quote = request.transport.quote.as_ref();
+                line.error = problem.map(|it| expose_after(&it.message, quote));
             }
             if let Some(accepted_at) = accepted_at.filter(|_| is_sent) {
                 let waited = wall_time.since(accepted_at) + took;
@@ -328,7 +332,7 @@ impl Queue {
         self: Arc<Self>,
         (attempt, number): (Attempt, u32),
         request: Option<Box<AttemptLine>>,
-        (letter, status): (ForwardProblem, Option<StatusCode>),
+        (letter, to_store): (ForwardProblem, Letter),
         otherwise: AttemptEnd,
     ) -> Step {
         let has_made_request = request.is_some();
@@ -338,7 +342,7 @@ impl Queue {
         };
         let queues = &self.shared.gateway.queues;
         let stored = queues
-            .give_up(&self.link.id, attempt.journal_position, to_letter(&letter))
+            .give_up(&self.link.id, attempt.journal_position, to_store)
             .await;
         if let Some(line) = &mut line {
             line.gave_up = matches!(stored, Ok(true));
@@ -348,7 +352,7 @@ impl Queue {
                 .filter(|line| line.gave_up || has_made_request),
         );
         if matches!(stored, Ok(true)) {
-            self.report_dead_letter(&letter, status, line.as_deref());
+            self.report_dead_letter(&letter, line.as_deref());
         }
         Step::GaveUp {
             attempt,
@@ -359,12 +363,7 @@ impl Queue {
     }
 
     /// Counts a dead letter, and shows it in the log and in the Ingestor's status.
-    pub(super) fn report_dead_letter(
-        &self,
-        letter: &ForwardProblem,
-        status: Option<StatusCode>,
-        line: Option<&AttemptLine>,
-    ) {
+    pub(super) fn report_dead_letter(&self, letter: &ForwardProblem, line: Option<&AttemptLine>) {
         let (namespace, name) = (
             &self.link.spec.ingestor.namespace,
             &self.link.spec.forward.destination,
@@ -375,8 +374,7 @@ impl Queue {
         // A deleted Destination can leave a million.
         if count <= 100 || count.is_multiple_of(1_000) {
             let webhook_id = line.map(|line| line.webhook_id.as_str());
-            let cause = cause_for_log(letter, status);
-            warn!(%namespace, destination = %name, webhook_id, %reason, %cause, "a forwarded event became a dead letter");
+            warn!(%namespace, destination = %name, webhook_id, %reason, cause = %message, "a forwarded event became a dead letter");
         }
         *self.link.last_letter_reason.lock() = Some(reason.clone());
         // A retry by filter leaves expired events out.

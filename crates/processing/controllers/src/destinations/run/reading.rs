@@ -97,7 +97,10 @@ impl DestinationLoop {
         let refusal = feedback::refusal(&item, &self.destination, &self.context.ingestors);
         let refusal = refusal.filter(|_| choice == Choice::Send);
         match refusal.unwrap_or(choice) {
-            Choice::Send => self.outbox.push_at(item, self.context.clock.instant()),
+            Choice::Send => {
+                self.state.note_unsent(created_at);
+                self.outbox.push_at(item, self.context.clock.instant());
+            }
             Choice::Skip => {}
             Choice::WhenFailed(error) => {
                 let version = (!is_from_list).then_some(object.version);

@@ -54,6 +54,9 @@ pub struct Delivery {
     /// Explains `reason`. Without one, it is the latest failure of any event in the queue.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The beginning of the receiver's response to the last attempt of this waiting event.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_response: Option<String>,
     /// Earliest time of the next attempt. Absent: one is under way, or the event waits for its turn.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_attempt_at: Option<Timestamp>,
@@ -117,6 +120,30 @@ pub struct Attempt {
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sharing: Option<String>,
+}
+
+impl Delivery {
+    /// Returns the status and the text of the last response to a waiting event, as far as they are known.
+    #[must_use]
+    pub fn response_summary(&self) -> Option<String> {
+        let status = self
+            .last_status
+            .filter(|_| self.outcome == Outcome::Waiting);
+        let parts = [status.map(|it| it.to_string()), self.last_response.clone()];
+        parts
+            .into_iter()
+            .flatten()
+            .reduce(|status, text| format!("{status}: {text}"))
+    }
+
+    /// Says why the event waits or has failed: by the text of its own last response, unless its queue is on hold.
+    #[must_use]
+    pub fn cause(&self) -> Option<String> {
+        if self.reason.is_none() && self.last_response.is_some() {
+            return self.response_summary();
+        }
+        self.message.clone()
+    }
 }
 
 impl Attempt {
