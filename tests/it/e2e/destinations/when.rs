@@ -39,12 +39,19 @@ async fn a_failing_when_sends_only_a_count_until_it_is_corrected() {
     let (dir, dev) = Dev::fresh(&["--replicas=1"]).await;
     let mut receivers = Vec::new();
     for kind in KINDS {
-        let spec = json!({ "when": "event.details.team == 'vendor'", "every": "1s" });
+        let spec =
+            json!({ "when": "event.details.team == 'vendor'", "every": "1s", "enabled": false });
         let receiver = create_of_kind(&dev, kind, spec).await;
         receivers.push((kind, kind.to_lowercase(), receiver));
     }
     observe_with(&dev, "private-1", json!({ "summary": "private" })).await;
     observe_with(&dev, "private-2", json!({})).await;
+    // So both come at once, and the first notice counts both, however busy the machine is.
+    let destinations = dev.api::<Destination>().await;
+    for (_, name, _) in &receivers {
+        let patch = json!({ "spec": { "enabled": true } });
+        destinations.merge_patch(name, patch).await;
+    }
     for (kind, name, receiver) in &receivers {
         let gets_notice = *kind != "webhook";
         let is_reported = |status: &DestinationStatus| {
