@@ -28,7 +28,9 @@ pub fn error_code(receiver: ReceiverSpec<'_>, body: &[u8]) -> Option<String> {
     let code = match receiver {
         ReceiverSpec::Slack(_) => field("/error").or(whole).filter(|it| is_error_code(it)),
         ReceiverSpec::Teams(_) => field("/error/code").filter(|it| is_error_code(it)),
-        ReceiverSpec::PagerDuty(_) => field("/status")
+        ReceiverSpec::PagerDuty(_) => json
+            .get("status")
+            .and_then(Value::as_str)
             .or(whole)
             .filter(|it| OF_PAGER_DUTY.contains(it)),
         ReceiverSpec::Webhook(_) | ReceiverSpec::Forward(_) => None,

@@ -80,14 +80,19 @@ async fn an_outage_keeps_its_beginning_through_a_suspension_and_a_restart() {
 #[tokio::test]
 async fn refused_requests_stay_counted_through_a_restart() {
     let mut shop = Shop::start(1).await;
-    shop.ingestor(json!([{ "name": "billing" }])).await;
+    let key = "0123456789abcdef0123456789abcdef";
+    shop.secret("key", json!({ "secret": key })).await;
+    let auth = json!({ "apiKey": { "header": "X-Key", "secretRef": { "name": "key" } } });
+    shop.ingestor_with(json!({ "auth": [auth] }), json!([{ "name": "billing" }]))
+        .await;
     for total in [3, 6] {
         eventually("the endpoint is served", async || {
-            shop.try_post("", &[], "{}").await.status == 202
+            shop.try_post("", &[("X-Key", key)], "{}").await.status == 202
         })
         .await;
         for _ in 0..3 {
-            assert_eq!(shop.try_post("", &[], "no JSON").await.status, 400);
+            let answer = shop.try_post("", &[("X-Key", "the-old-key")], "{}").await;
+            assert_eq!(answer.status, 401);
         }
         let has_all = |status: IngestorStatus| {
             let mut entries = status.refused_requests.into_iter();
