@@ -168,7 +168,11 @@ impl IngestorFiles {
     pub(super) fn add_listed(&mut self, name: &FileName, len: u64) {
         match name {
             FileName::Since(_, since) => self.stored_since = Some(*since),
-            FileName::Lineage(_, lineage) => self.lineage = Some(*lineage),
+            FileName::Lineage(_, lineage) => {
+                self.lineage = Some(*lineage);
+                // It has no payload, and a size of 0 tells a stopping gateway that its volume has none.
+                return;
+            }
             FileName::Events(_, extent) => self.files.push_back((*extent, len)),
             FileName::Attempts(_, extent) => self.companions.add_listed(*extent, len),
             FileName::Format { .. } | FileName::AttemptsFormat { .. } => {}

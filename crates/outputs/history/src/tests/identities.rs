@@ -95,6 +95,15 @@ fn a_start_on_a_stored_disk_neither_reads_nor_writes_an_identity() {
 }
 
 #[test]
+fn a_history_without_events_has_no_size_after_a_restart() {
+    let mut bench = Bench::new(MIB, &["a-one"]);
+    restart_locally(&mut bench);
+    assert!(!bench.disk.contents(&file_of("a-one")).is_empty());
+    restart_locally(&mut bench);
+    assert_eq!(bench.store.bytes(), 0);
+}
+
+#[test]
 fn a_start_repairs_an_empty_identity_and_a_torn_local_one() {
     let mut bench = two_histories();
     let name = file_of("a-one");
