@@ -47,7 +47,7 @@ fn assert_all_are_found<Plot: Copy>(
 #[ignore = "plants mistakes: make test-long"]
 fn episodes_find_the_mistakes_in_ring_and_store() {
     use Episode::*;
-    let cases: [(Mistakes, Episode, &str); 11] = [
+    let cases: [(Mistakes, Episode, &str); 12] = [
         (
             &[&NoEarlyRepeat, &RingWaitsOneSecond],
             SlowPuts,
