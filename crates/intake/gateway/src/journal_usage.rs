@@ -33,7 +33,7 @@ use ops::{
     kube::trouble::LogThrottle,
     metrics::{INGESTOR, to_f64},
 };
-use outbound::forward::IngestorTable as _;
+use outbound::forward::{IngestorTable as _, Orphaned};
 
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
@@ -209,11 +209,11 @@ impl UsageReader {
         let [observations, destinations] =
             ["observations", "destinations"].map(|it| gauges.with_label_values(&[it]));
         for (queue, counts) in self.queues.letter_counts() {
-            let (ingestor, gauge) = match queue.split_forward_queue() {
-                Some((ingestor, _)) => (ingestor, &destinations),
-                None => (queue, &observations),
+            let gauge = match queue.split_forward_queue() {
+                Some(_) => &destinations,
+                None => &observations,
             };
-            if !self.statuses.is_abandoned(&ingestor) {
+            if self.statuses.entry_policy(&queue).orphaned != Some(Orphaned::WithoutNamespace) {
                 gauge.add(to_f64(counts.unhandled));
             }
         }

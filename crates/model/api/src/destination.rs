@@ -335,6 +335,10 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = SAFE_INTEGER))]
     pub orphaned_backlog: Option<i64>,
+    /// Number of dead letters that nobody has retried or cancelled, and whose Ingestors are deleted or renamed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = SAFE_INTEGER))]
+    pub orphaned_dead_letters: Option<i64>,
     /// Time at which a Destination for forwarded events was last enabled again. For `failingAfter`, waiting counts from then.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]

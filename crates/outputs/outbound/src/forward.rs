@@ -92,8 +92,16 @@ pub struct EntryPolicy {
     pub order: EntryOrder,
     /// Why the entry can't name a Destination with `subscribers`.
     pub sharing_fault: Option<&'static str>,
-    /// True if the queue has dead letters that nobody can retry, since its namespace is deleted or replaced.
-    pub is_namespace_gone: bool,
+    /// Set if the queue has unhandled dead letters that no Ingestor's status shows.
+    pub orphaned: Option<Orphaned>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Orphaned {
+    /// The Ingestor is deleted, and none has its name.
+    WithoutIngestor,
+    /// The namespace is deleted or replaced too, so nobody can retry them.
+    WithoutNamespace,
 }
 
 /// Says whether a queue's entry has `ordered`.
@@ -159,7 +167,7 @@ fn policy_of(
         dropping_entries: drops_oldest.then_some(NonZeroUsize::MIN),
         is_awaited: false,
         sharing_fault: None,
-        is_namespace_gone: policy.is_namespace_gone,
+        orphaned: policy.orphaned,
         order: if stored.iter().any(|it| it.ordered) {
             EntryOrder::Ordered
         } else {

@@ -94,7 +94,11 @@ async fn a_senders_repeat_does_not_run_a_command_twice() {
 
 #[tokio::test]
 async fn dead_letters_that_fill_the_share_are_named_and_can_be_cancelled() {
-    let (shop, _service) = rejecting(&["--journal-share-bytes=2MiB"], gives_up()).await;
+    let (shop, _service) = rejecting(
+        &["--journal-share-bytes=2MiB", "--max-body-bytes=256KiB"],
+        gives_up(),
+    )
+    .await;
     let body = format!(r#"["{}"]"#, "x".repeat(100_000));
     for _ in 0..12 {
         shop.looped(&body).await;
@@ -139,10 +143,24 @@ async fn dead_letters_of_a_deleted_ingestor_are_reported_until_their_namespace_g
     ingestors.delete("hook", &Default::default()).await.unwrap();
     shop.until_metric(&format!("{orphaned} 2")).await;
     shop.until_metric(&unhandled(2)).await;
+    let check = format!("check --metrics-url={}", shop.dev.ready.admin);
+    shop.dev
+        .run(&check, "")
+        .await
+        .complains(0, "shop/hook is deleted");
+    let destinations = shop.api::<Destination>().await;
+    let until_destination_has = async |count| {
+        eventually("the Destination counts them", async || {
+            let status = destinations.get("billing").await.unwrap().status;
+            status.is_some_and(|it| it.orphaned_dead_letters == count)
+        })
+        .await;
+    };
+    until_destination_has(Some(2)).await;
     shop.dev
         .run("check", "")
         .await
-        .complains(0, "shop/hook is deleted");
+        .complains(0, "has dead letters of deleted Ingestors");
     shop.zen("cancel -n shop --failed --ingestor hook first")
         .await
         .ok();
@@ -150,6 +168,7 @@ async fn dead_letters_of_a_deleted_ingestor_are_reported_until_their_namespace_g
 
     shop.ingestor(json!([{ "name": "billing" }])).await;
     shop.until_unhandled(1).await;
+    until_destination_has(None).await;
     shop.replace_namespace().await;
     shop.until_metric(&unhandled(0)).await;
 }

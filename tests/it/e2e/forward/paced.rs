@@ -93,9 +93,11 @@ async fn the_status_names_the_event_that_blocks_a_key_and_skip_gives_it_up() {
         .await;
     assert_eq!(service.numbers_of("ann"), [1, 3, 4]);
 
-    shop.until_dead_letter("Skipped").await;
+    let letter = shop.until_dead_letter("Skipped").await;
     service.mend();
-    shop.events("replay --all").await.ok();
+    shop.events(&format!("replay {}", letter["id"].as_str().unwrap()))
+        .await
+        .ok();
     service.until_it_has(8).await;
     assert_eq!(service.numbers_of("ann"), [1, 3, 4, 2]);
 }

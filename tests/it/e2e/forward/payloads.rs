@@ -64,13 +64,16 @@ async fn each_read_and_change_is_logged_with_the_events_ref() {
         ("retry order-of-ann -n shop --yes", "retry"),
         ("cancel order-of-ann -n shop --yes", "cancel"),
         ("events list", "letters"),
-        ("events replay --all", "replay"),
+        ("events replay LETTER", "replay"),
         ("history list --ingestor shop/hook --payloads", "payloads"),
         (
             "history resend --ingestor shop/hook --to billing --since 1h",
             "resend",
         ),
     ] {
+        // `--all` would leave the cancelled event out.
+        let letter = shop.dead_letters().await.pop().unwrap_or_default();
+        let line = &line.replace("LETTER", letter["id"].as_str().unwrap_or_default());
         let before = shop.dev.output().len();
         run(line).await;
         let route = format!(r#"route="{route}""#);

@@ -137,7 +137,7 @@ async fn each_admitted_team_gets_the_events_that_the_owner_allows_it() {
         names.map(|it| header(&headers, it)),
         ["hr/hook", "a=1", "t", "1"]
     );
-    let letter = shop.until_dead_letter("ExpressionErrors").await;
+    let letter = shop.until_dead_letter("SubscribersWhenFailed").await;
     assert_contains(letter["message"].as_str().unwrap(), "failed for hr/hook");
     shop.until_entry("teams", |it| (it.sent, it.dead_lettered) == (2, 1))
         .await;

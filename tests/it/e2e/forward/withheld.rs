@@ -142,7 +142,11 @@ async fn a_typo_sends_nothing_until_it_is_corrected() {
 
 #[tokio::test]
 async fn a_careless_when_refuses_no_sender_and_says_what_it_drops() {
-    let flags = ["--journal-share-bytes=2MiB", "--journal-letter-bytes=1MiB"];
+    let flags = [
+        "--journal-share-bytes=2MiB",
+        "--journal-letter-bytes=1MiB",
+        "--max-body-bytes=256KiB",
+    ];
     let (shop, partner) = Shop::with_partner(&flags, CARELESS).await;
     // Three times the share.
     for n in 0..60 {

@@ -43,7 +43,11 @@ impl OrphanedLetters {
         for ([namespace, ingestor], (count, is_overdue)) in &self.of_deleted_ingestors {
             let age = if *is_overdue { " over 7 days ago" } else { "" };
             let count = i64::try_from(*count).unwrap_or(i64::MAX);
-            let advice = api::ingestor::dead_letters_advice(count, namespace, ingestor);
+            let advice = api::ingestor::dead_letters_advice(
+                count,
+                namespace,
+                &format!("--ingestor {ingestor}"),
+            );
             let text = format!(
                 "the Ingestor {namespace}/{ingestor} is deleted, and has given events up{age}. {advice}"
             );

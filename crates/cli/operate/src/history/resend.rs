@@ -223,7 +223,7 @@ impl Run {
         if unwanted > 0 {
             writeln!(
                 streams.err,
-                "note: {unwanted} events are left out, since the `when` of {to} is false"
+                "note: {unwanted} events are left out, since the `when` of {to} is false, or fails"
             )?;
         }
         Ok(())

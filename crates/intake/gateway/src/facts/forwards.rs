@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Ordering,
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, HashMap},
     num::NonZeroUsize,
     time::{Duration, Instant},
 };
@@ -18,7 +18,9 @@ use journal::{
     changes::{ChangeSet, Changes, Cursor},
     facts::{ForwardProblem, ForwardState, IngestorState, ReplyMode},
 };
-use outbound::forward::{EntryOrder, EntryPolicy, EntryState, ForwardStates, IngestorTable};
+use outbound::forward::{
+    EntryOrder, EntryPolicy, EntryState, ForwardStates, IngestorTable, Orphaned,
+};
 use region::failover::QueueSample;
 
 /// Time for which a status shows a dead letter or a failed expression, as it does for those of Observations.
@@ -37,8 +39,8 @@ pub(super) struct ForwardFacts {
     why_unseen: Option<String>,
     /// The Ingestors whose entries may have another state or policy.
     pub(super) changed_entries: Changes<IngestorUid>,
-    /// Deleted Ingestors with dead letters, whose namespace is gone too.
-    abandoned: HashSet<IngestorUid>,
+    /// Deleted Ingestors with unhandled dead letters, and without a successor.
+    orphaned: HashMap<IngestorUid, Orphaned>,
     by_ingestor: HashMap<IngestorUid, Vec<ForwardState>>,
     orphans_by_destination: HashMap<DestinationUid, Vec<ForwardState>>,
     problems_by_queue: HashMap<QueueId, (Instant, ForwardProblem)>,
@@ -103,12 +105,8 @@ impl StatusTable {
         self.state.read().by_ingestor.keys().cloned().collect()
     }
 
-    pub(crate) fn set_abandoned(&self, ingestors: HashSet<IngestorUid>) {
-        self.state.write().forwards.abandoned = ingestors;
-    }
-
-    pub(crate) fn is_abandoned(&self, ingestor: &IngestorUid) -> bool {
-        self.state.read().forwards.abandoned.contains(ingestor)
+    pub(crate) fn set_orphaned(&self, ingestors: HashMap<IngestorUid, Orphaned>) {
+        self.state.write().forwards.orphaned = ingestors;
     }
 
     pub(crate) fn unseen(&self) -> BTreeMap<IngestorUid, Identity> {
@@ -211,7 +209,7 @@ impl IngestorTable for StatusTable {
                 dropping_entries: NonZeroUsize::new(dropping).filter(|_| entry.drops_oldest),
                 is_awaited: entry.is_awaited,
                 sharing_fault: entry.sharing_fault,
-                is_namespace_gone: false,
+                orphaned: None,
                 order: if entry.is_ordered {
                     EntryOrder::Ordered
                 } else {
@@ -227,7 +225,11 @@ impl IngestorTable for StatusTable {
         };
         policy.unwrap_or_else(|| EntryPolicy {
             order,
-            is_namespace_gone: owner.is_some_and(|it| state.forwards.abandoned.contains(&it)),
+            orphaned: state
+                .forwards
+                .orphaned
+                .get(owner.as_ref().unwrap_or(queue))
+                .copied(),
             ..EntryPolicy::default()
         })
     }

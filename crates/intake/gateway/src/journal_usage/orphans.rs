@@ -1,14 +1,9 @@
 //! Looks after the dead letters of deleted Ingestors.
 //!
-//! An Ingestor of the same name inherits them, and otherwise a metric shows them. Only those that nobody can retry,
+//! An Ingestor of the same name inherits them, and otherwise their Destination and a metric show them. Only those that nobody can retry,
 //! since their namespace is gone or replaced, expire.
 
-use std::{
-    cmp::Reverse,
-    collections::{HashMap, HashSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{cmp::Reverse, collections::HashMap, sync::Arc, time::Duration};
 
 use parking_lot::RwLock;
 use tracing::{info, warn};
@@ -21,6 +16,7 @@ use crate::catalog::Input;
 use api::decision::Identity;
 use base::{IngestorUid, Millis, QueueId, letter_kind::WEEK};
 use journal::{facts::JournalUsage, forward::LetterCounts};
+use outbound::forward::Orphaned;
 
 /// Time by which an expiry may be late. Each one looks at all dead letters of the journal.
 const EXPIRY_STEP: Duration = Duration::from_hours(1);
@@ -56,6 +52,7 @@ impl KnownNamespaces {
 
 /// The unhandled dead letters of a queue whose Ingestor has no successor.
 pub(super) struct Orphan {
+    ingestor: IngestorUid,
     pub(super) owner: Identity,
     pub(super) unhandled: u64,
     pub(super) is_overdue: bool,
@@ -75,7 +72,7 @@ impl Orphans {
         usages: &mut HashMap<IngestorUid, JournalUsage>,
         now: Millis,
     ) {
-        let (mut orphans, mut abandoned) = (Vec::new(), HashSet::new());
+        let (mut orphans, mut orphaned) = (Vec::new(), HashMap::new());
         for (queue, counts) in all.iter().filter(|(_, it)| it.unhandled > 0) {
             let ingestor = ingestor_of(queue);
             let is_deleted = reader.statuses.is_deleted(&ingestor);
@@ -83,12 +80,13 @@ impl Orphans {
                 continue;
             };
             if reader.namespaces.lacks_that_of(&owner) {
-                abandoned.insert(ingestor);
+                orphaned.insert(ingestor, Orphaned::WithoutNamespace);
                 if is_overdue(counts, now.minus(EXPIRY_STEP)) {
                     expire(reader, queue, &owner, now).await;
                 }
             } else {
                 orphans.push(Orphan {
+                    ingestor,
                     owner,
                     unhandled: counts.unhandled,
                     is_overdue: is_overdue(counts, now),
@@ -97,8 +95,13 @@ impl Orphans {
         }
         self.bequeath(reader, &mut orphans, usages);
         orphans.sort_by_key(|it| Reverse(it.unhandled));
+        orphaned.extend(
+            orphans
+                .iter()
+                .map(|it| (it.ingestor.clone(), Orphaned::WithoutIngestor)),
+        );
         *reader.orphans.lock() = orphans;
-        reader.statuses.set_abandoned(abandoned);
+        reader.statuses.set_orphaned(orphaned);
     }
 
     /// Moves the dead letters whose Ingestor has a successor from `orphans` to that one's usage.

@@ -32,16 +32,15 @@ pub struct EvictedDeadLetters {
     pub last_time: String,
 }
 
-/// Says what to do about an Ingestor's `status.unhandledDeadLetters`.
-#[doc(hidden)]
+/// Says what to do about the unhandled dead letters that `filter` selects, such as `--ingestor stripe`.
 #[must_use]
-pub fn dead_letters_advice(count: i64, namespace: &str, ingestor: &str) -> String {
+pub fn dead_letters_advice(count: i64, namespace: &str, filter: &str) -> String {
     let letters = if count == 1 {
         "dead letter waits"
     } else {
         "dead letters wait"
     };
     format!(
-        "{count} {letters}: `zen-fabric retry --failed -n {namespace} --ingestor {ingestor}` sends them again, and `cancel` in place of `retry` marks them as not needed"
+        "{count} {letters}: `zen-fabric retry --failed -n {namespace} {filter}` sends them again, and `cancel` in place of `retry` marks them as not needed"
     )
 }

@@ -1,5 +1,6 @@
 //! Starts and stops the tasks of the forward queues, and reports their states once a second.
 
+mod orphans;
 #[cfg(test)]
 mod tests;
 mod visits;
@@ -16,24 +17,23 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::error;
 
 use self::{
+    orphans::DestinationWatch,
     visits::Activity,
     waiting::{WaitClock, Waiter},
 };
 use super::{
-    EntryOrder, EntryState, ForwardStates, Shared,
+    EntryState, ForwardStates, Orphaned, Shared,
     health::{QueueHealth, problem},
     link::QueueLink,
     metrics::Levels,
     objects::{UsedObjects, watch_destinations, watch_services},
-    order::order_id,
     queue,
 };
 use api::destination::DestinationReason;
 use base::{HISTORY_QUEUE, IngestorUid, Millis, Position, QueueId};
-use delivery::lanes::ORDER_BROKEN;
 use journal::{
     Tally,
-    facts::{ForwardProblem, ForwardState, LetterReport},
+    facts::{ForwardState, LetterReport},
     forward::LetterCounts,
 };
 
@@ -56,6 +56,8 @@ struct SupervisedQueue {
     was_empty: bool,
     sharing_fault: Option<&'static str>,
     wait_clock: WaitClock,
+    /// Set while the queue has no task, and dead letters that only its Destination can show.
+    destination_watch: Option<DestinationWatch>,
 }
 
 pub(super) struct Supervisor {
@@ -154,6 +156,7 @@ impl Supervisor {
             was_empty: false,
             sharing_fault: None,
             wait_clock: WaitClock::new(gateway.clock.now()),
+            destination_watch: None,
         })
     }
 
@@ -219,17 +222,15 @@ impl Supervisor {
             if !has_task || health.failure.is_some() {
                 self.activity.busy.insert(ingestor.clone());
             }
-            let destination = health
-                .destination_uid
-                .as_deref()
-                .map(|uid| IngestorUid(uid.into()));
+            let destination = health.destination_uid.clone();
             let mut state = forward_state(name, &tally, &letters, health);
             let link = self.queues.get(&id).map(|it| &it.link);
             state.last_letter_reason = link.and_then(|it| it.last_letter_reason.lock().clone());
-            if let Some(destination) = destination.filter(|_| entry == EntryState::IngestorDeleted)
+            if entry == EntryState::IngestorDeleted
+                && let Some((destination, orphan)) = self.as_orphan(&id, destination, &state)
             {
                 let orphans = states.orphans_by_destination.entry(destination);
-                orphans.or_default().push(self.orphan_state(&id, &state));
+                orphans.or_default().push(orphan);
             }
             if letters.unhandled + letters.expired > 0 {
                 states.with_dead_letters.insert(id.clone());
@@ -269,29 +270,6 @@ impl Supervisor {
             orders.retain_queues(|id| self.queues.contains_key(id));
             shared.gateway.objects.sweep();
         }
-    }
-
-    /// Returns the state of a deleted Ingestor's queue, as the owner of its Destination gets it.
-    fn orphan_state(&self, id: &QueueId, state: &ForwardState) -> ForwardState {
-        let mut state = state.clone();
-        let link = self.queues.get(id).map(|queue| &queue.link);
-        if let Some(link) = link.filter(|it| it.policy.lock().order == EntryOrder::Ordered) {
-            let order = order_id(&link.spec);
-            state.name = order.to_string();
-            let is_broken = self
-                .shared
-                .limits_and_order
-                .orders
-                .has_unordered_successor(&order);
-            state.recent_problem = is_broken.then(|| ForwardProblem {
-                reason: ORDER_BROKEN.to_owned(),
-                message: format!(
-                    "the Ingestor {} was created again without ordered, so its new events can overtake the waiting ones",
-                    link.spec.ingestor.name
-                ),
-            });
-        }
-        state
     }
 
     /// Sets the room of all queues with `whenFull: DropOldest`, and wakes those that have more than that.
@@ -384,7 +362,7 @@ impl SupervisedQueue {
             level.cancelled_dead_letters +=
                 letters.unreplayed - letters.unhandled - letters.expired;
             // Each removed preview environment would otherwise keep the alert on for days.
-            if !policy.is_namespace_gone {
+            if policy.orphaned != Some(Orphaned::WithoutNamespace) {
                 level.unhandled_dead_letters += letters.unhandled;
             }
             level.oldest = level.oldest.max(wait_after(None));

@@ -68,6 +68,8 @@ pub(super) async fn run(
             let waiting = pacing
                 .update(&context, &shared.pacer, &destination, &ingestors, &orphans)
                 .await;
+            let letters = orphans.iter().filter_map(|it| it.letters);
+            let orphaned_letters: u64 = letters.map(|it| it.unhandled).sum();
             let orphans: Vec<_> = orphans.into_iter().map(orphan_status).collect();
             outages.report(
                 &context,
@@ -90,6 +92,8 @@ pub(super) async fn run(
                 &mut sent,
                 context.clock.now(),
             );
+            status.orphaned_dead_letters =
+                i64::try_from(orphaned_letters).ok().filter(|it| *it > 0);
             add_subscribers(&mut status, &destination, &context);
             let behind_since = status
                 .source

@@ -216,6 +216,7 @@ impl SendingState {
             subscribers: Vec::new(),
             away_subscribers: Vec::new(),
             orphaned_backlog: None,
+            orphaned_dead_letters: None,
             resumed_at: None,
             observed_generation: generation,
             to: self.host.clone(),

@@ -69,7 +69,8 @@ pub(super) fn condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
         last = last.or_else(|| Some(&recent.filter(|it| outlasts(queue, it))?.message));
     }
     let namespace = inputs.ingestor.namespace().unwrap_or_default();
-    let advice = api::ingestor::dead_letters_advice(count, &namespace, &inputs.ingestor.name_any());
+    let filter = format!("--ingestor {}", inputs.ingestor.name_any());
+    let advice = api::ingestor::dead_letters_advice(count, &namespace, &filter);
     let outputs = if names.is_empty() {
         String::new()
     } else {

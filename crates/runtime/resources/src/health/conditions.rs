@@ -175,6 +175,7 @@ struct Status {
     unhandled_dead_letters: Option<i64>,
     destinations: Vec<HinderedEntry>,
     orphaned_backlog: Option<i64>,
+    orphaned_dead_letters: Option<i64>,
     sent: Option<i64>,
     to: Option<String>,
 }
@@ -272,16 +273,29 @@ impl Object {
         entries.filter(|it| it.reason.is_some()).cloned().collect()
     }
 
-    /// Returns the warning about dead letters if another problem takes its place, or the Ingestor is disabled.
+    /// Returns the warning about dead letters if another problem takes its place, or their Ingestor is disabled or gone.
     fn hidden_dead_letters(
         &self,
         kind: &str,
         shown: Option<&ObjectProblem>,
     ) -> Option<ObjectProblem> {
-        let count = self.status.unhandled_dead_letters?;
         let Metadata {
             namespace, name, ..
         } = &self.metadata;
+        let (summary, message) = match self.status.orphaned_dead_letters {
+            Some(count) => (
+                "has dead letters of deleted Ingestors",
+                dead_letters_advice(count, namespace, &format!("--destination {name}")),
+            ),
+            None => (
+                "has dead letters",
+                dead_letters_advice(
+                    self.status.unhandled_dead_letters?,
+                    namespace,
+                    &format!("--ingestor {name}"),
+                ),
+            ),
+        };
         shown
             .is_none_or(|it| {
                 ![DEAD_LETTERS, api::ingestor::DEAD_LETTERS_OVERDUE].contains(&&*it.reason)
@@ -290,9 +304,9 @@ impl Object {
                 level: Level::Warning,
                 kind: kind.to_owned(),
                 name: format!("{namespace}/{name}"),
-                summary: "has dead letters",
+                summary,
                 reason: DEAD_LETTERS.to_owned(),
-                message: dead_letters_advice(count, namespace, name),
+                message,
             })
     }
 

@@ -171,10 +171,9 @@ async fn a_mended_filter_is_tried_on_the_history_and_gets_its_missing_observatio
     };
     let mut other = mended.clone();
     other["spec"]["output"]["destinations"][0]["when"] = json!("body.missing");
-    try_on_history(&other).await.prints(
-        0,
-        "4 of 4 events to odd; its `when` or `key` fails on 4 of these\n",
-    );
+    try_on_history(&other)
+        .await
+        .prints(0, "0 of 4 events to odd; its `when` or `key` fails on 4\n");
     other["metadata"]["name"] = json!("other");
     try_on_history(&other)
         .await

@@ -117,7 +117,7 @@ impl IngestorRun {
                 let (title, name) = (&run.object, queue.destination());
                 let failures = match errors {
                     0 => String::new(),
-                    _ => format!("; its `when` or `key` fails on {errors} of these"),
+                    _ => format!("; its `when` or `key` fails on {errors}"),
                 };
                 run.summary.push(format!(
                     "{title} forwards {count} of {total} events to {name}{failures}"

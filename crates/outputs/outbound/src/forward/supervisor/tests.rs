@@ -18,6 +18,7 @@ use base::{
     time::Clock,
 };
 use decide::forward::CompiledQueue;
+use journal::facts::ForwardProblem;
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
     facts::ReplyMode,
