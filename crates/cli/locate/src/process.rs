@@ -37,7 +37,7 @@ use ops::{
         EraseRequest, PurgeAnswer, PurgeRequest,
     },
     histories,
-    last_refusals::ShownRefusal,
+    last_refusals::RefusalList,
     recovery,
     undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest},
 };
@@ -325,7 +325,7 @@ impl Client {
     }
 
     /// Returns the last refusal of each Destination in this client's namespace.
-    pub async fn last_refusals(&self) -> Result<Vec<ShownRefusal>, Error> {
+    pub async fn last_refusals(&self) -> Result<RefusalList, Error> {
         let path = self.team_path("refusals").unwrap_or_default();
         self.request(Method::GET, &path, None).await
     }

@@ -36,7 +36,12 @@ pub struct Refusal {
     pub quote: Option<Quote>,
 }
 
-/// An item in the answer of the route `refusals`.
+/// The answer of the route `refusals`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct RefusalList {
+    pub items: Vec<ShownRefusal>,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShownRefusal {
     pub destination: String,

@@ -41,7 +41,8 @@ pub(super) async fn run(
     let results = join_all(clients.iter().map(Client::last_refusals)).await;
     let (mut exit, mut refusals) = (Exit::Success, Vec::new());
     for (client, result) in clients.iter().zip(results) {
-        refusals.extend(answer_of(client, result, &mut exit, streams)?.unwrap_or_default());
+        let answer = answer_of(client, result, &mut exit, streams)?;
+        refusals.extend(answer.unwrap_or_default().items);
     }
     refusals.retain(|it| it.destination == name);
     let last = refusals.into_iter().max_by_key(|it| it.at);

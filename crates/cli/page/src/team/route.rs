@@ -23,6 +23,7 @@ use ops::{
     audit::Refs,
     histories::FirstPage,
     kube::sessions::Scope,
+    last_refusals::RefusalList,
     recent::Recent,
 };
 
@@ -229,8 +230,9 @@ impl Call {
             Object::Namespace if self.route == Route::Traffic => self.traffic(server),
             Object::Namespace if self.route == Route::Refusals => {
                 let (refusals, now) = (&server.parts.last_refusals, server.parts.clock.now());
-                let shown = refusals.expose(&self.scope.namespace_uid, now);
-                Done::new(&shown, shown.len())
+                let items = refusals.expose(&self.scope.namespace_uid, now);
+                let answer = RefusalList { items };
+                Done::new(&answer, answer.items.len())
             }
             Object::Namespace if self.route == Route::Purge => {
                 // An erasure ends with a purge even if it has found no event, and a refusal may quote a delivered one.
