@@ -66,7 +66,8 @@ spec:
                 default: 10s
                 description: >-
                   Shortest time between two messages to a chat, 1s to 24h. Each message covers
-                  all Observations since the previous one.
+                  all Observations since the previous one. Messages to Teams are also at least 15s
+                  apart, since a workflow posts no more.
                 maxLength: 22
                 minLength: 2
                 pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
@@ -1902,9 +1903,19 @@ spec:
                 description: "A PagerDuty service: each Observation is an event of its Events API v2."
                 properties:
                   key:
-                    description: "CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. Default: the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name."
+                    description: "CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. The cluster's name, if it has one, is put before it. Default: the cluster, the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name."
                     maxLength: 4096
                     minLength: 1
+                    type: string
+                  resendSince:
+                    description: >-
+                      Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
+                      Observations that were created since then are sent again. An incident that is resolved
+                      may page once more.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   resolveIf:
                     description: "CEL expression over `event`. Where it is true, the Observation resolves the incident, and is sent whatever its severity. Default: where `event.ended` is true; `minSeverity` then also applies to resolving events."
@@ -1947,6 +1958,15 @@ spec:
                   A channel in Slack, or in a Slack-compatible chat. Mattermost shows only their
                   titles and links.
                 properties:
+                  resendSince:
+                    description: >-
+                      Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
+                      Observations that were created since then are sent again.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
                   secretRef:
                     description: >-
                       Secret with the channel's URL. Everybody who knows this URL can write to the
@@ -2074,6 +2094,15 @@ spec:
                   A Microsoft Teams channel. A Teams workflow posts each message that its webhook
                   receives.
                 properties:
+                  resendSince:
+                    description: >-
+                      Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
+                      Observations that were created since then are sent again.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
                   secretRef:
                     description: >-
                       Secret with the channel's URL. Everybody who knows this URL can write to the
@@ -3322,8 +3351,8 @@ spec:
               when:
                 description: >-
                   CEL expression over `event`, the Observation's `spec`, and `namespaceLabels`,
-                  the labels of its resource's namespace. Where it is false, the Observation isn't
-                  sent.
+                  the labels of its resource's namespace. An Observation is sent only where it is
+                  true. If it fails, the Observation is skipped, and counted in `status.whenFailed`.
                 maxLength: 4096
                 minLength: 1
                 type: string
@@ -3418,6 +3447,15 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              lastNoticeTime:
+                description: >-
+                  When a chat or PagerDuty last got a notice with the count of `whenFailed`. The
+                  next comes an hour later at the earliest.
+                format: date-time
+                maxLength: 35
+                pattern: >-
+                  ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                type: string
               newest:
                 description: >-
                   Creation time of the newest Observation that `source` covers, or a later time
@@ -3438,6 +3476,13 @@ spec:
                 description: >-
                   Number of events that still wait for the receiver, although their Ingestors are
                   deleted.
+                maximum: 9007199254740991.0
+                minimum: 1.0
+                type: integer
+              orphanedDeadLetters:
+                description: >-
+                  Number of dead letters that nobody has retried or cancelled, and whose
+                  Ingestors are deleted or renamed.
                 maximum: 9007199254740991.0
                 minimum: 1.0
                 type: integer
@@ -3469,11 +3514,13 @@ spec:
                 type: object
               refused:
                 description: >-
-                  Observations that the receiver has refused. They are skipped, and not sent
-                  again.
+                  Observations that the receiver has refused. They are skipped, and only
+                  `resendSince` sends them again.
                 properties:
                   answer:
-                    description: The receiver's answer to the last refused Observation.
+                    description: >-
+                      Why the last Observation was skipped, such as the receiver's HTTP status. It
+                      has no text of a response.
                     maxLength: 400
                     type: string
                   count:
@@ -3498,7 +3545,7 @@ spec:
                 - last
                 type: object
               resentSince:
-                description: Value of `spec.webhook.resendSince` for which sending again has begun.
+                description: Value of the receiver's `resendSince` for which sending again has begun.
                 format: date-time
                 maxLength: 35
                 pattern: >-
@@ -3691,6 +3738,49 @@ spec:
                 description: The receiver's host.
                 maxLength: 2048
                 type: string
+              whenFailed:
+                description: >-
+                  Observations that are skipped because `when` failed on them. It stays until
+                  `resendSince` gets a new value.
+                properties:
+                  announced:
+                    default: 0
+                    description: The count in the last notice to a chat or to PagerDuty.
+                    maximum: 9007199254740991.0
+                    minimum: 0.0
+                    type: integer
+                  count:
+                    description: Number of skipped Observations.
+                    maximum: 9007199254740991.0
+                    minimum: 1.0
+                    type: integer
+                  error:
+                    description: Why `when` failed on the last one.
+                    maxLength: 200
+                    type: string
+                  last:
+                    description: Last skipped Observation, as `namespace/name`.
+                    maxLength: 507
+                    type: string
+                  since:
+                    description: Creation time of the oldest one.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                  version:
+                    description: >-
+                      The `resourceVersion` up to which new Observations are counted, so that a core
+                      that takes over counts none again.
+                    maxLength: 20
+                    type: string
+                required:
+                - count
+                - error
+                - last
+                - since
+                type: object
             type: object
         required:
         - spec

@@ -588,7 +588,7 @@ spec:
                           - message: must be at least 2m and at most 168h
                             rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 120 && s <= 604800)"
                         when:
-                          description: "CEL expression over `body`, `headers` and `query`. Where it is false, the event isn't forwarded. If it fails, the event is forwarded. Default: every event."
+                          description: "CEL expression over `body`, `headers` and `query`. Only if it is true, the event is forwarded. If it fails, as on a missing field that it reads without `.?`, the event becomes a dead letter. Default: every event."
                           maxLength: 4096
                           minLength: 1
                           type: string
@@ -617,8 +617,8 @@ spec:
                     description: >-
                       Time for which gateways keep each request, 1m to 720h, such as `72h`.
                       `zen-fabric history` finds them and sends them again. Only for a webhook or its
-                      subscriber. Removing it deletes the kept requests, unless the chart has
-                      `gateway.keepRemovedHistory`.
+                      subscriber. If you remove it, the kept requests stay until they expire, unless the chart's
+                      `gateway.keepRemovedHistory` is false.
                     maxLength: 22
                     minLength: 2
                     pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
@@ -2568,7 +2568,7 @@ spec:
                   entry stays while it has a backlog or dead letters, and for a day after they were
                   discarded.
                 items:
-                  description: "Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + lost + backlog."
+                  description: "Events that were queued for one Destination: queued = sent + deadLettered + damaged + dropped + lost + backlog. A dead letter that was deleted unhandled counts in both deadLettered and dropped."
                   properties:
                     backlog:
                       description: Events that wait to be sent.
@@ -2608,7 +2608,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     dropped:
-                      description: "Events that `whenFull: DropOldest` or `zen-fabric events discard` has removed while they waited."
+                      description: "Events that `whenFull: DropOldest` or `zen-fabric events discard` has removed while they waited, and dead letters that were deleted unhandled."
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer
@@ -2627,7 +2627,9 @@ spec:
                       minimum: 0.0
                       type: integer
                     message:
-                      description: The receiver's answer, or what keeps events from being sent.
+                      description: >-
+                        The receiver's HTTP status, or what keeps events from being sent. It has no
+                        text of a response.
                       maxLength: 1024
                       type: string
                     name:
@@ -2656,6 +2658,15 @@ spec:
                     to:
                       description: Host of the receiver.
                       maxLength: 1024
+                      type: string
+                    wasBehindSince:
+                      description: >-
+                        The last `behindSince`, while events wait and none was accepted since, as
+                        during a suspension. If the receiver fails again, `behindSince` gets this time back.
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                       type: string
                   required:
                   - backlog
@@ -2713,7 +2724,7 @@ spec:
                 maxLength: 2048
                 type: string
               evictedDeadLetters:
-                description: "Dead letters that were deleted for lack of room. Absent: there were none."
+                description: "Unhandled dead letters that were deleted, for lack of room or at `--journal-letter-age`. Absent: there were none."
                 properties:
                   count:
                     description: Number of these dead letters.
@@ -3046,13 +3057,34 @@ spec:
                       maxLength: 64
                       type: string
                     count:
-                      description: >-
-                        Number of refused requests that the running gateways have counted since they
-                        started. It falls when a gateway restarts, even to 0; the facts about the last
-                        request stay.
+                      description: Number of refused requests. It doesn't fall when a gateway restarts.
                       maximum: 9007199254740991.0
                       minimum: 0.0
                       type: integer
+                    counted:
+                      description: The gateways' own counters, as far as `count` includes them.
+                      items:
+                        description: >-
+                          Requests that one gateway has refused for one reason, between its start and its
+                          end.
+                        properties:
+                          count:
+                            description: The counter's highest reading.
+                            maximum: 9007199254740991.0
+                            minimum: 0.0
+                            type: integer
+                          id:
+                            description: Id of the gateway's counter.
+                            maxLength: 16
+                            minLength: 1
+                            type: string
+                        required:
+                        - count
+                        - id
+                        type: object
+                      maxItems: 256
+                      type: array
+                      x-kubernetes-list-type: atomic
                     lastTime:
                       description: Time of the last refused request. A week later the entry is removed.
                       format: date-time

@@ -343,7 +343,7 @@ spec:
                 minimum: 0.0
                 type: integer
               missed:
-                description: "Number of Observations that the rule gave up: they waited for a day, found an automatic rule full, or still waited when the rule became automatic. They also count in `passedOver`."
+                description: "Number of Observations that the rule gave up: they waited for a day, found an automatic rule full, still waited when the rule became automatic, or came in a trial of `dev`. They also count in `passedOver`."
                 maximum: 9007199254740991.0
                 minimum: 0.0
                 type: integer
