@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::{
     Verdict,
-    cluster::{BANK, HOOK, MOODY, ORDERS, SHARED, STEADY},
+    cluster::{BANK, BOT, HOOK, MOODY, ORDERS, SHARED, STEADY},
     fleet::Fleet,
     pod::{LOST_CLUSTER, Pod},
     require,
@@ -14,7 +14,7 @@ use super::{
 use api::session::Level;
 use history::{Refusal, Undelivered};
 use ops::{
-    admin::history::{KeptRequest, Outcome, Selection},
+    admin::history::{KeptRequest, Outcome, SearchRequest},
     erasure::{EraseRequest, EventName, PurgeRequest},
     kube::sessions::Scope,
     recovery::{Phase, Request, Source, Step},
@@ -111,11 +111,9 @@ pub(super) async fn retry(fleet: &Fleet) -> Result<(), Incomplete> {
 pub(super) async fn erase(fleet: &Fleet, text: &str) -> Result<(), Incomplete> {
     let scope = scope_of_bank(fleet, Level::Erase).await;
     let journals = fleet.journals();
-    let mut with_history = vec![HOOK, ORDERS, SHARED, STEADY, MOODY];
-    with_history.retain(|it| fleet.world().cluster.has_ingestor(it));
     let mut chosen = BTreeSet::new();
     for journal in &journals {
-        chosen.extend(find(journal, &scope, text, &with_history).await?);
+        chosen.extend(find(fleet, journal, &scope, text).await?);
     }
     let mut request = EraseRequest {
         events: Vec::from_iter(chosen),
@@ -138,35 +136,33 @@ pub(super) async fn erase(fleet: &Fleet, text: &str) -> Result<(), Incomplete> {
 }
 
 async fn find(
+    fleet: &Fleet,
     journal: &ServedJournal,
     scope: &Scope,
     text: &str,
-    with_history: &[&str],
 ) -> Result<Vec<EventName>, Incomplete> {
     let history = journal.handle.history().unwrap();
     let letters = journal.dead_letters();
     let events = Undelivered::new(&history, &letters, scope);
     let mut found = list(&events, Outcome::Waiting, Some(text)).await?;
     found.extend(list(&events, Outcome::Failed, Some(text)).await?);
-    for ingestor in with_history {
-        let selection = Selection {
-            ingestor: format!("{BANK}/{ingestor}"),
-            contains: Some(text.to_owned()),
-            ..Selection::default()
-        };
-        let mut cursor = None;
+    for ingestor in [HOOK, ORDERS, SHARED, STEADY, MOODY, BOT] {
+        let is_deleted = !fleet.world().cluster.has_ingestor(ingestor);
+        let mut request = SearchRequest::default();
+        request.selection.ingestor = format!("{BANK}/{ingestor}");
+        request.selection.contains = Some(text.to_owned());
         loop {
-            let page = history.search(&selection, cursor, None).await?;
+            let page = match history.answer_search(Some(scope), None, &request).await {
+                // A deleted Ingestor has a history only in the journals that took its events.
+                Err(Refusal::NotFound(_)) if is_deleted => break,
+                page => page?,
+            };
             if page.progress.unsearched > 0 {
                 return Err(Incomplete("a history is late".to_owned()));
             }
-            found.extend(
-                page.events
-                    .iter()
-                    .map(|it| it.to_wire(&selection.ingestor, &journal.name, Vec::new(), false)),
-            );
-            cursor = page.progress.next;
-            if cursor.is_none() {
+            found.extend(page.events);
+            request.cursor = page.progress.next;
+            if request.cursor.is_none() {
                 break;
             }
         }
