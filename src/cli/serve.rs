@@ -37,8 +37,8 @@ pub mod dev {
                 return flags;
             }
             let cluster = ClusterFlags {
-                kubeconfig: None,
                 context: context.map(str::to_owned),
+                ..ClusterFlags::default()
             };
             match cluster.access(environment) {
                 Some(ClusterAccess::Kubeconfig(it)) => flags.with("kubeconfig", it.names()),

@@ -1,7 +1,8 @@
 //! Provides the Kubernetes API of `zen-fabric dev`: the embedded one, or that of a cluster by its kubeconfig.
 
 use std::{
-    path::{Path, PathBuf},
+    fs, io,
+    path::{self, Path, PathBuf},
     sync::Arc,
 };
 
@@ -9,8 +10,9 @@ use kube::Client;
 use tokio_util::sync::CancellationToken;
 
 use super::{sample, trial};
-use crate::roles::error::Error;
+use crate::roles::error::{Error, write_failed};
 use base::{tasks::Tasks, time::Clock};
+use command::dev_cluster::{TRIAL_FILE, TrialCluster};
 use config::Config;
 use ops::kube::kubeconfig::Selection;
 
@@ -34,8 +36,15 @@ impl ApiServer {
         tasks: &Tasks,
     ) -> Result<Self, Error> {
         let kubeconfig = config.kubeconfig();
+        let trial_file = config.data_dir.join(TRIAL_FILE);
         if config.api.kubeconfig.is_some() {
-            return Self::connect_to_cluster(kubeconfig, &config.api).await;
+            let api = Self::connect_to_cluster(kubeconfig, &config.api).await?;
+            api.write_trial_cluster(&trial_file)
+                .map_err(write_failed(&trial_file))?;
+            return Ok(api);
+        }
+        if trial_file.exists() {
+            fs::remove_file(&trial_file).map_err(write_failed(&trial_file))?;
         }
         let options = embedded::Options {
             data_dir: Some(config.data_dir.join("api")),
@@ -84,6 +93,21 @@ impl ApiServer {
             selection,
             embedded: None,
         })
+    }
+
+    /// Keeps commands with this data directory on this cluster, in any folder and with any current context.
+    fn write_trial_cluster(&self, file: &Path) -> io::Result<()> {
+        let files = self.selection.files.iter().map(path::absolute);
+        let absolute = Selection {
+            files: files.collect::<Result<_, _>>()?,
+            context: None,
+        };
+        let cluster = TrialCluster {
+            kubeconfig: absolute.names().into(),
+            context: self.selection.context.clone(),
+            server: self.url.clone(),
+        };
+        fs::write(file, serde_json::to_vec(&cluster)?)
     }
 
     pub(super) const fn is_trial(&self) -> bool {

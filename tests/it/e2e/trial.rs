@@ -21,7 +21,7 @@ use super::{
     process::{Process, send_signal},
 };
 use crate::{
-    command::Files,
+    command::{Files, zen_fabric_with},
     common::{
         api::{ApiExt as _, Cluster, Namespaced, ingestor_manifest},
         assert_contains, eventually, found, until,
@@ -86,6 +86,31 @@ async fn restarted_cores_stay(flags: &[&str]) {
 async fn restarted_cores_stay_on_the_trials_cluster() {
     let cluster = Cluster::new().await;
     restarted_cores_stay(&["--kubeconfig", &cluster.kubeconfig]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_with_its_data_directory_stay_on_the_trials_cluster() {
+    let production = Recorder::start(None, |_| ()).unwrap();
+    let cluster = Cluster::new().await;
+    let (home, dev) = Dev::fresh(&["--kubeconfig", &cluster.kubeconfig]).await;
+    dev.sample().await;
+    let mut kubeconfig = read_kubeconfig(&cluster.kubeconfig);
+    switch_to(&production, &mut kubeconfig);
+    fs::write(&cluster.kubeconfig, kubeconfig.to_string()).unwrap();
+    // An earlier run with the embedded API leaves such a file.
+    let data_dir = home.path().join("data");
+    fs::write(data_dir.join("kubeconfig"), kubeconfig.to_string()).unwrap();
+
+    let run = async |command: &str| {
+        let line = format!("{command} --data-dir {}", data_dir.display());
+        zen_fabric_with(&line, &[("KUBECONFIG", &cluster.kubeconfig)], "").await
+    };
+    run("get ingestors -n demo").await.prints(0, "github");
+    for command in ["get ingestors", "listen github --to 1"] {
+        let elsewhere = run(&format!("{command} -n demo --context production")).await;
+        assert_contains(&elsewhere.err, "name the trial's context with --context");
+    }
+    assert_eq!(production.connections(), 0);
 }
 
 #[tokio::test]

@@ -12,6 +12,10 @@ use ops::kube::{client, kubeconfig::Selection};
 pub enum Error {
     #[error("no kubeconfig: name one with --kubeconfig, or by the variable KUBECONFIG")]
     NoKubeconfig,
+    #[error(
+        "the trial with this data directory uses the API server {trial}, but the chosen context names {found}: name the trial's context with --context"
+    )]
+    NotTheTrialsServer { trial: String, found: String },
     #[error(transparent)]
     Client(#[from] client::Error),
 }
@@ -34,6 +38,9 @@ pub struct ClusterFlags {
     /// Context of the kubeconfig [env: `ZEN_FABRIC_CONTEXT`] [default: its current one]
     #[arg(long, global = true, value_name = "NAME")]
     pub context: Option<String>,
+    /// The only API server that may be asked, since the command is for a trial on it.
+    #[arg(skip)]
+    pub trial_server: Option<String>,
 }
 
 impl ClusterFlags {
@@ -50,8 +57,8 @@ impl ClusterFlags {
             .or_else(|| variable("ZEN_FABRIC_CONTEXT"))
             .map(str::to_owned);
         let named = self.kubeconfig.clone();
-        let mut files =
-            Vec::from_iter(named.or_else(|| variable("ZEN_FABRIC_KUBECONFIG").map(PathBuf::from)));
+        let named = named.or_else(|| variable("ZEN_FABRIC_KUBECONFIG").map(PathBuf::from));
+        let mut files = named.map_or_else(Vec::new, |list| Selection::of_list(&list, None).files);
         if files.is_empty() {
             let listed = variable("KUBECONFIG").unwrap_or_default().split(':');
             files.extend(listed.filter(|path| !path.is_empty()).map(PathBuf::from));
@@ -74,10 +81,14 @@ impl ClusterFlags {
     /// Also returns the API server's URL.
     #[doc(hidden)]
     pub fn connect_with_url(&self, environment: &Environment) -> Result<(Client, String), Error> {
-        Ok(match self.access(environment).ok_or(Error::NoKubeconfig)? {
+        let (client, found) = match self.access(environment).ok_or(Error::NoKubeconfig)? {
             ClusterAccess::Kubeconfig(selection) => selection.connect(environment)?,
             ClusterAccess::Pod => client::in_cluster()?,
-        })
+        };
+        match self.trial_server.clone() {
+            Some(trial) if trial != found => Err(Error::NotTheTrialsServer { trial, found }),
+            Some(_) | None => Ok((client, found)),
+        }
     }
 }
 
@@ -148,10 +159,9 @@ mod tests {
             let environment: Environment = pairs
                 .map(|(name, value)| ((*name).to_owned(), (*value).to_owned()))
                 .collect();
-            let (kubeconfig, context) = (kubeconfig.map(PathBuf::from), None);
             ClusterFlags {
-                kubeconfig,
-                context,
+                kubeconfig: kubeconfig.map(PathBuf::from),
+                ..ClusterFlags::default()
             }
             .access(&environment)
         };

@@ -7,6 +7,7 @@
 pub mod cluster;
 mod compat;
 pub mod connection;
+pub mod dev_cluster;
 pub mod output;
 pub mod request;
 

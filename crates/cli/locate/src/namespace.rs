@@ -21,11 +21,9 @@ use api::names::is_subdomain;
 use command::{
     Environment, Failure,
     connection::{ClusterAccess, ClusterFlags, qualified_name},
+    dev_cluster::{DEV_KUBECONFIG, TrialCluster, embedded_api_flags},
 };
 use ops::{admin::token::TOKEN_FILE, kube::kubeconfig::Selection};
-
-/// Name of the kubeconfig in the data directory of `zen-fabric dev`.
-const DEV_KUBECONFIG: &str = "kubeconfig";
 
 #[derive(clap::Args, Debug)]
 #[command(next_help_heading = "Cluster")]
@@ -66,7 +64,7 @@ impl NamespaceFlags {
             qualified_name(object, name)?;
             name = name.or_else(|| Some(object.split_once('/')?.0));
         }
-        let api = self.chosen_cluster().connect(environment);
+        let api = self.chosen_cluster()?.connect(environment);
         let api = api.map_err(|error| with_dev_advice(error.into(), environment))?;
         let name = name.unwrap_or_else(|| api.default_namespace()).to_owned();
         if !is_subdomain(&name) {
@@ -76,20 +74,24 @@ impl NamespaceFlags {
         Ok(Namespace { name, api })
     }
 
-    fn chosen_cluster(&self) -> ClusterFlags {
-        let of_data_dir = self.data_dir.first().map(|dir| dir.join(DEV_KUBECONFIG));
-        match of_data_dir.filter(|file| file.exists()) {
-            kubeconfig @ Some(_) if !self.cluster.names_cluster() => ClusterFlags {
-                kubeconfig,
-                context: None,
-            },
-            Some(_) | None => self.cluster.clone(),
+    fn chosen_cluster(&self) -> Result<ClusterFlags, Failure> {
+        let Some(data_dir) = self.data_dir.first() else {
+            return Ok(self.cluster.clone());
+        };
+        if let Some(trial) = TrialCluster::read(data_dir)? {
+            return Ok(trial.flags(&self.cluster));
         }
+        let embedded = embedded_api_flags(data_dir).filter(|_| !self.cluster.names_cluster());
+        Ok(embedded.unwrap_or_else(|| self.cluster.clone()))
     }
 
     /// Returns the API server's host and port.
     pub fn server(&self, environment: &Environment) -> Option<String> {
-        let (_, url) = self.chosen_cluster().connect_with_url(environment).ok()?;
+        let (_, url) = self
+            .chosen_cluster()
+            .ok()?
+            .connect_with_url(environment)
+            .ok()?;
         let url: http::Uri = url.parse().ok()?;
         // The part in front of an `@` is a login.
         url.authority()?

@@ -13,7 +13,11 @@ use crate::{
     teams_port::TeamsPort,
 };
 use api::session::Level;
-use command::{Environment, Failure, Streams, connection::ClusterFlags};
+use command::{
+    Environment, Failure, Streams,
+    connection::ClusterFlags,
+    dev_cluster::{TrialCluster, embedded_api_flags},
+};
 
 /// Interval at which each gateway is asked whether it is there.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -50,16 +54,14 @@ impl TeamFlags {
         environment: &Environment,
     ) -> Result<(Namespace, ClusterFlags), Failure> {
         let data_dir = GatewayFlags::of_team(self, None).local_data_dir(environment)?;
-        // `zen-fabric dev` has a kubeconfig of its own, unless it was started with that of a cluster.
-        let own_kubeconfig = data_dir.map(|dir| dir.join("kubeconfig"));
-        let own_kubeconfig = own_kubeconfig.filter(|file| file.exists());
-        let is_dev = own_kubeconfig.is_some();
-        let cluster = match own_kubeconfig {
-            None => self.cluster.clone(),
-            kubeconfig => ClusterFlags {
-                kubeconfig,
-                context: None,
-            },
+        let trial = data_dir.as_deref().map(TrialCluster::read).transpose()?;
+        let (cluster, is_dev) = match (
+            trial.flatten(),
+            data_dir.as_deref().and_then(embedded_api_flags),
+        ) {
+            (Some(trial), _) => (trial.flags(&self.cluster), false),
+            (None, Some(embedded)) => (embedded, true),
+            (None, None) => (self.cluster.clone(), false),
         };
         let api = cluster.connect(environment)?;
         let namespace = namespace.unwrap_or_else(|| match api.default_namespace() {

@@ -18,6 +18,7 @@ use base::time::{Clock as _, SystemClock};
 use command::{
     Environment, Failure,
     connection::{ClusterAccess, ClusterFlags},
+    dev_cluster::{TrialCluster, embedded_api_flags},
 };
 use ops::admin::gateway::Status;
 use resources::health::ObjectProblem;
@@ -36,11 +37,10 @@ pub(super) async fn of_processes(
     environment: &Environment,
 ) -> Result<Overview, Failure> {
     let dir = flags.asked_dir(environment)?;
-    let of_dev = dir.as_ref().map(|dir| dir.join("kubeconfig"));
-    let cluster = ClusterFlags {
-        kubeconfig: of_dev.filter(|file| file.exists()),
-        context: None,
-    };
+    let trial = dir.as_deref().map(TrialCluster::read).transpose()?;
+    let of_trial = trial.flatten().map(|it| it.flags(&ClusterFlags::default()));
+    let of_dev = of_trial.or_else(|| dir.as_deref().and_then(embedded_api_flags));
+    let cluster = of_dev.unwrap_or_default();
     let is_in_pod = dir.is_some() && cluster.access(environment) == Some(ClusterAccess::Pod);
     let advice = "run `zen-fabric status` with --context or --kubeconfig";
     let mut ingestors = Err(advice.to_owned());
