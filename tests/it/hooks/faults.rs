@@ -61,14 +61,9 @@ async fn a_refusal_says_what_to_change_and_hides_the_token() {
             Github,
             register(Github, API, &["push"]),
             wrong_token,
-            "401 Unauthorized (Bad credentials …): put a valid token",
+            "401 Unauthorized: put a valid token",
         ),
-        (
-            Github,
-            other,
-            TOKEN,
-            "404 Not Found (Not Found): check the name",
-        ),
+        (Github, other, TOKEN, "404 Not Found: check the name"),
         (
             Gitlab,
             register(Gitlab, API, &["psuh"]),

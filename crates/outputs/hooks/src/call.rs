@@ -11,8 +11,8 @@ use serde_json::Value;
 use crate::{Failure, Wanted, gitea, github, gitlab};
 use api::ingestor::HookProvider;
 
-/// Maximum length of a provider's own words in a message, in characters.
-const MAX_QUOTE: usize = 300;
+/// Maximum length of a redirect's target in a message, in characters.
+const MAX_LOCATION: usize = 300;
 
 /// A request to a provider's API.
 #[derive(Clone)]
@@ -107,17 +107,19 @@ impl Call {
     }
 }
 
-/// Returns the answer if it is a success, or else what it means.
+/// Returns the answer if it is a success, or else what it means. No text of its body is passed on: a status shows the
+/// failure to everybody who may read the Ingestor.
 pub fn succeeded(wanted: &Wanted, answer: Response<Bytes>) -> Result<Response<Bytes>, Failure> {
     let (status, rights) = (answer.status(), wanted.needed_rights());
     if status.is_success() {
         return Ok(answer);
     }
-    let said = format!("{} answers {status}{}", wanted.place(), quote(&answer));
+    let said = format!("{} answers {status}", wanted.place());
     Err(match status.as_u16() {
         300..=399 => {
             let location = header_text(answer.headers(), "location").unwrap_or_default();
-            let location: String = location.chars().take(MAX_QUOTE).collect();
+            let without_query = location.chars().take_while(|char| *char != '?');
+            let location: String = without_query.take(MAX_LOCATION).collect();
             Failure::Refused(format!(
                 "{said}, and points to {location}: if it was renamed or moved, write its new name into register"
             ))
@@ -127,9 +129,9 @@ pub fn succeeded(wanted: &Wanted, answer: Response<Bytes>) -> Result<Response<By
         404 => Failure::Refused(format!(
             "{said}: check the name and the url in register, and that hook-token has {rights}"
         )),
-        422 if wanted.provider == HookProvider::Gitlab && said.contains("Invalid url") => {
+        422 if wanted.provider == HookProvider::Gitlab && is_invalid_url(&answer) => {
             Failure::Refused(format!(
-                "{said}: if the endpoint has a private address, an administrator of GitLab must set \"Allow requests to the local network\""
+                "{said} (Invalid url): if the endpoint has a private address, an administrator of GitLab must set \"Allow requests to the local network\""
             ))
         }
         408 | 429 | 500.. => Failure::Unavailable(said),
@@ -137,21 +139,8 @@ pub fn succeeded(wanted: &Wanted, answer: Response<Bytes>) -> Result<Response<By
     })
 }
 
-/// Returns the reasons that a provider gives in JSON, in brackets. Other bodies, such as a proxy's page, are left out.
-fn quote(answer: &Response<Bytes>) -> String {
-    let body: Value = serde_json::from_slice(answer.body()).unwrap_or_default();
-    let reasons = ["/message", "/error", "/errors/0/message"].into_iter();
-    let reasons = reasons.filter_map(|pointer| match body.pointer(pointer)? {
-        Value::String(text) => Some(text.clone()),
-        other @ (Value::Object(_) | Value::Array(_)) => Some(other.to_string()),
-        Value::Null | Value::Bool(_) | Value::Number(_) => None,
-    });
-    let reasons = reasons.collect::<Vec<_>>().join("; ");
-    let printable = reasons.chars().filter(|char| !char.is_control());
-    match printable.take(MAX_QUOTE).collect::<String>() {
-        text if text.is_empty() => text,
-        text => format!(" ({text})"),
-    }
+fn is_invalid_url(answer: &Response<Bytes>) -> bool {
+    String::from_utf8_lossy(answer.body()).contains("Invalid url")
 }
 
 /// Reads the JSON of a successful answer.
