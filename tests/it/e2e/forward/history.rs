@@ -459,6 +459,9 @@ async fn the_page_has_true_outcomes_answers_and_finds_payloads() {
         (&details["deliveries"][0]["word"], &details["targets"]),
         (&json!("Waits"), &json!(["billing", "observations"]))
     );
-    assert_contains(text(&details["deliveries"][0], "answer"), "out of order");
+    assert_contains(
+        text(&details["deliveries"][0], "answer"),
+        "500 Internal Server Error",
+    );
     assert_eq!(details["historyId"], kept["rows"][0]["id"]);
 }

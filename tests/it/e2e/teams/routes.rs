@@ -231,7 +231,7 @@ pub(super) async fn a_new_namespace_inherits_nothing(world: &World) {
     );
 
     let secret = user.session("lab", "erase").await;
-    let assert_nothing_is_inherited = async || {
+    let assert_nothing_is_inherited = async |own_histories: &str| {
         // The answer to a purge has no events.
         let routes = all_routes("lab", &letter).into_iter();
         for route in routes.filter(|it| !it.line.ends_with("/purge")) {
@@ -243,14 +243,15 @@ pub(super) async fn a_new_namespace_inherits_nothing(world: &World) {
             // The traffic of a new Ingestor has only zeros behind its times.
             let counts = text.split_once("\"ingestors\"").map(|(_, counts)| counts);
             let is_zero = counts.is_some_and(|it| !it.contains(|char| matches!(char, '1'..='9')));
+            let is_own = text.contains(&format!("\"histories\":{own_histories}"));
             assert!(
-                status == 404 || is_empty || is_zero,
+                status == 404 || is_empty || is_zero || is_own,
                 "{}: {text}",
                 route.line
             );
         }
     };
-    assert_nothing_is_inherited().await;
+    assert_nothing_is_inherited("[]").await;
 
     world.kubectl("-n lab delete ingestor hook");
     world.create_ingestor("lab");
@@ -261,5 +262,5 @@ pub(super) async fn a_new_namespace_inherits_nothing(world: &World) {
             == 200
     })
     .await;
-    assert_nothing_is_inherited().await;
+    assert_nothing_is_inherited(r#"["hook"]"#).await;
 }

@@ -62,7 +62,7 @@ pub(super) async fn cancel_and_retry_at_both_gateways(world: &World) {
 
     world.received.lock().unwrap().clear();
     world.run("admin", "resume shop/billing").await.ok();
-    let retry = format!("retry -n shop --since {since} --yes");
+    let retry = format!("retry -n shop --cancelled --since {since} --yes");
     world
         .run("token-resend", &retry)
         .await

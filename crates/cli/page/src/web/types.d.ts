@@ -52,6 +52,7 @@ export interface RefusedRequests {
   message: string;
   client: string;
   requestID: string;
+  counted?: { id: string; count: number }[];
 }
 
 export interface DroppedRepeats {
