@@ -392,9 +392,12 @@ fn degraded_condition(
         forward::behind_condition(inputs).or_else(|| subscription::publisher_condition(inputs));
     if inputs.facts.is_some_and(|report| report.share_full) {
         let consequence = journal_usage::consequence_of_full_share(inputs);
-        let message = format!("the backlog has used up its share of the journal; {consequence}");
-        let causes = dead_letters::share_taken(inputs).into_iter();
-        let causes = causes.chain(behind.map(|it| it.message));
+        let letters = dead_letters::share_taken(inputs);
+        let message = match letters {
+            Some(_) => format!("the Ingestor's share of the journal is full; {consequence}"),
+            None => format!("the backlog has used up its share of the journal; {consequence}"),
+        };
+        let causes = letters.into_iter().chain(behind.map(|it| it.message));
         let parts: Vec<_> = [message].into_iter().chain(causes).collect();
         return condition_true(Reason::BacklogFull, parts.join("; "));
     }

@@ -7,8 +7,8 @@ use super::*;
 const CARELESS: &str = "body.partner == 'acme'";
 
 impl Shop {
-    async fn with_partner(flags: &[&str], when: &str) -> (Self, Service) {
-        let (shop, partner) = (Self::start_with(flags).await, Service::start(None));
+    async fn with_partner(when: &str) -> (Self, Service) {
+        let (shop, partner) = (Self::start(1).await, Service::start(None));
         shop.destination("partner", json!({ "url": partner.url }))
             .await;
         let output =
@@ -54,7 +54,7 @@ impl Shop {
 
 #[tokio::test]
 async fn no_way_of_sending_again_passes_the_present_when_by() {
-    let (shop, partner) = Shop::with_partner(&[], CARELESS).await;
+    let (shop, partner) = Shop::with_partner(CARELESS).await;
     let (direct, nested, named) = (r#"{"n":1}"#, r#"{"n":2,"old":"acme"}"#, r#"{"n":3}"#);
     for (id, body) in [("direct", direct), ("nested", nested), ("named", named)] {
         shop.post_as(id, body).await;
@@ -84,6 +84,9 @@ async fn no_way_of_sending_again_passes_the_present_when_by() {
     shop.post_as("direct", direct).await;
     // A cancellation replaces the reason, but not the need for an answer.
     shop.zen("cancel -n shop --failed named").await.ok();
+    shop.zen("resend -n shop --failed --yes")
+        .await
+        .complains(0, "1 event left out: already cancelled");
     shop.zen("retry -n shop --cancelled --yes")
         .await
         .complains(1, "still fails");
@@ -113,7 +116,7 @@ async fn no_way_of_sending_again_passes_the_present_when_by() {
 
 #[tokio::test]
 async fn a_typo_sends_nothing_until_it_is_corrected() {
-    let (shop, partner) = Shop::with_partner(&[], "body.partner = 'acme'").await;
+    let (shop, partner) = Shop::with_partner("body.partner = 'acme'").await;
     let message = shop
         .until_condition("Accepted=False InvalidExpression")
         .await;
@@ -147,7 +150,11 @@ async fn a_careless_when_refuses_no_sender_and_says_what_it_drops() {
         "--journal-letter-bytes=1MiB",
         "--max-body-bytes=256KiB",
     ];
-    let (shop, partner) = Shop::with_partner(&flags, CARELESS).await;
+    let (shop, partner) = (Shop::start_with(&flags).await, Service::start(None));
+    shop.destination("partner", json!({ "url": partner.url }))
+        .await;
+    shop.ingestor(json!([{ "name": "partner", "when": CARELESS }]))
+        .await;
     // Three times the share.
     for n in 0..60 {
         shop.post(
@@ -171,6 +178,22 @@ async fn a_careless_when_refuses_no_sender_and_says_what_it_drops() {
     shop.dev.run("check", "").await.prints(1, "EventsDropped");
     shop.until_metric(r#"evicted_timestamp_seconds{ingestor="hook",namespace="shop"}"#)
         .await;
+}
+
+#[tokio::test]
+async fn another_destinations_when_cancels_nothing() {
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
+    for name in ["partner", "other"] {
+        shop.destination(name, json!({ "url": service.url })).await;
+    }
+    let entries =
+        json!([{ "name": "partner", "when": CARELESS }, { "name": "other", "when": "false" }]);
+    shop.ingestor(entries).await;
+    shop.post_as("direct", "{}").await;
+    shop.zen("retry -n shop direct --to other")
+        .await
+        .complains(1, "`when` of other is false");
+    assert_eq!(shop.dead_letters().await[0]["reason"], "WhenFailed");
 }
 
 #[tokio::test]

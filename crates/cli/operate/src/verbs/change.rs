@@ -265,6 +265,14 @@ impl<'a> Change<'a> {
             selection,
             ..Query::default()
         };
+        if verb == Verb::Resend && plan.only.contains(&Outcome::Failed) {
+            let mut all = Query::default();
+            all.selection.ingestor.clone_from(&query.selection.ingestor);
+            let note = |_journal, event: KeptRequest| plan.note_cancelled(&event);
+            finder
+                .in_journals(&all, &[Outcome::Failed], streams, note)
+                .await?;
+        }
         let mut letters = MergedEvents::default();
         let add = |journal, event: KeptRequest| {
             if event.id.parse::<LetterName>().is_ok() {

@@ -2,7 +2,7 @@
 
 use std::{
     borrow::Cow,
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
 };
 
 use jiff::Timestamp;
@@ -124,6 +124,8 @@ pub(super) struct Plan {
     pub(super) only: Vec<Outcome>,
     /// True if a retry is for cancelled events, instead of the others.
     pub(super) only_cancelled: bool,
+    /// The events that a resend by a filter leaves alone, each with the Destination at which it is cancelled.
+    cancelled: BTreeSet<(EventIdentity, String)>,
     pub(super) left_out: BTreeMap<LeftOut, usize>,
     /// The ids of chosen deliveries whose retry a gateway will refuse, each with the cause.
     pub(super) on_hold: HashMap<String, String>,
@@ -208,6 +210,7 @@ impl Plan {
             let delivery = &*delivery;
             let refusal =
                 refusal(verb, delivery, id.is_some() || self.only_cancelled).filter(|_| !is_copied);
+            let refusal = refusal.or_else(|| self.refuse_cancelled(event, delivery));
             let is_sent = verb != Verb::CancelFailed;
             let refusal = refusal.or_else(|| is_sent.then(|| self.claim_webhook_id(delivery))?);
             let refusal = refusal.or_else(|| self.claim_copy(journal, event, delivery));
@@ -240,6 +243,19 @@ impl Plan {
             }
         }
         is_changed
+    }
+
+    /// Takes an event from the list of dead letters. A history doesn't know of every cancellation.
+    pub(super) fn note_cancelled(&mut self, event: &KeptRequest) {
+        let cancelled = event.deliveries.iter().filter(|it| is_cancelled(it));
+        self.cancelled
+            .extend(cancelled.map(|it| (identity_of(event), it.destination.clone())));
+    }
+
+    fn refuse_cancelled(&self, event: &KeptRequest, delivery: &Delivery) -> Option<LeftOut> {
+        let key = || (identity_of(event), delivery.destination.clone());
+        (!self.cancelled.is_empty() && self.cancelled.contains(&key()))
+            .then_some(LeftOut::Cancelled)
     }
 
     /// Returns whether some teams may have a shared event that waits for others. Only a search by id names the teams.

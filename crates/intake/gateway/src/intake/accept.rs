@@ -345,7 +345,7 @@ impl Intake {
                 self.set_quota_full(route, true);
                 Kind::BacklogFull
                     .because("events wait to be processed; try again later")
-                    .with_operator_note("the Ingestor's share of the journal is full: events come faster than they are worked on")
+                    .with_operator_note("the Ingestor's share of the journal is full: events come faster than they are worked on, or dead letters fill it")
             }
             AppendError::TooLarge { limit, .. } => {
                 Kind::TooLarge.because(format!("an event may have {limit} bytes"))

@@ -99,7 +99,7 @@ impl<'a> LetterReview<'a> {
             let problem = ForwardProblem {
                 reason: EVENTS_DROPPED.to_owned(),
                 message: format!(
-                    "dead letters of the Destination {name} were deleted before anybody handled them: they may give way and had no room, or were older than --journal-letter-age. `zen-fabric get events --failed` shows why the others have failed; status.destinations counts them as dropped"
+                    "the oldest dead letters of the Destination {name} were deleted before anybody handled them, and status.destinations counts them as dropped. Usually its `when` fails on many events: `zen-fabric get events --failed` shows why. The other causes are whenFull: DropOldest and --journal-letter-age"
                 ),
             };
             reader.statuses.record_forward_problem(queue, problem);

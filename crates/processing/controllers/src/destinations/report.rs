@@ -56,7 +56,9 @@ impl DestinationLoop {
             state.ready = obstacle;
         }
         let metrics = &self.shared.metrics;
-        metrics.set_behind(&self.name, state.behind_since);
+        // A suspension ends the alert, though the status remembers since when it fails.
+        let behind_since = state.behind_since.filter(|_| self.destination.spec.enabled);
+        metrics.set_behind(&self.name, behind_since);
         let failed = state.when_failures.failed.as_ref();
         metrics.set_unsent(&self.name, failed.map(|it| it.count));
         let status = state.status(&self.destination, now.wall);

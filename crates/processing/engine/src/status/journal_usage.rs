@@ -43,7 +43,7 @@ pub(super) fn eviction_condition(inputs: &StatusInputs<'_>) -> Option<ConditionS
     let evicted = evicted(inputs)?;
     eviction_shown_for(Some(&evicted), inputs.now)?;
     let message = format!(
-        "dead letters that nobody had handled were deleted, the last at {}: they may give way and had no room, or were older than --journal-letter-age. Correct the cause, and retry the others; status.evictedDeadLetters has the number",
+        "the oldest dead letters were deleted before anybody handled them, the last at {}: `when` has failed on too many events, findings have lacked room, or they were older than --journal-letter-age. `zen-fabric get events --failed` shows the others, and status.evictedDeadLetters has the number",
         evicted.last_time
     );
     Some(ConditionState::new(true, DEAD_LETTERS_EVICTED, message))

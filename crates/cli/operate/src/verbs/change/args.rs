@@ -77,7 +77,7 @@ pub struct ResendArgs {
     /// Instead of delivered events, those whose outcome is unknown, such as dropped and discarded ones
     #[arg(long, conflicts_with = "subscriber", hide_short_help = true)]
     pub(super) unknown: bool,
-    /// Instead of delivered events, those that were given up, also if their dead letters are gone
+    /// Instead of delivered events, those that were given up, also if their dead letters are gone. Not those whose dead letters are cancelled
     #[arg(long, conflicts_with = "subscriber", hide_short_help = true)]
     pub(super) failed: bool,
     /// Use the webhook-id that each event first had at this Destination, so that the service can drop those that it has. A renamed Destination has other ids

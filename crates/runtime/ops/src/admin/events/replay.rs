@@ -311,7 +311,10 @@ fn replay_error(name: &str, error: &AppendError) -> ErrorResponse {
             let detail = format!("replay {name} again: {error}");
             return ErrorResponse(StatusCode::CONFLICT, detail);
         }
-        AppendError::ShareFull => StatusCode::TOO_MANY_REQUESTS,
+        AppendError::ShareFull => {
+            let detail = format!("{error}. Repeat the command when its waiting events have left");
+            return ErrorResponse(StatusCode::TOO_MANY_REQUESTS, detail);
+        }
         AppendError::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
         AppendError::Full | AppendError::NoSpace | AppendError::Disk(_) | AppendError::Closing => {
             StatusCode::SERVICE_UNAVAILABLE

@@ -25,8 +25,8 @@ pub enum Judge<'a> {
     Nobody,
 }
 
-/// Returns the event that retries a dead letter of `queues` by the spec with this digest. One for which `when` is false
-/// is cancelled.
+/// Returns the event that retries a dead letter of `queues` by the spec with this digest. One for which its own
+/// Destination's `when` is false is cancelled.
 pub async fn event_to_retry(
     queues: &dyn ForwardQueues,
     letter: &DeadLetter,
@@ -42,6 +42,16 @@ pub async fn event_to_retry(
         let is_slow = event.body.len() > forward::LARGE_BODY;
         let answer = base::blocking::run_blocking_if(is_slow, || entry.reconsider(&event));
         if !answer.map_err(NotSelected::NoAnswer)? {
+            let (own, other) = (
+                letter.event.ingestor.split_forward_queue(),
+                entry.destination(),
+            );
+            // Its own Destination may still want it.
+            if own.is_none_or(|(_, name)| name != other) {
+                return Err(NotSelected::NoAnswer(format!(
+                    "`when` of {other} is false for it"
+                )));
+            }
             let position = letter.id.record.position;
             let cancelled = queues
                 .cancel_letter(position, "`when` is false for it now")

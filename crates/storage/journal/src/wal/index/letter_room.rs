@@ -45,6 +45,18 @@ impl Index {
         self.shelves.bytes_of(queue, LetterKind::Failed)
     }
 
+    /// Returns the durable bytes of the waiting and of the failed events in the share of an Ingestor or queue.
+    pub(in crate::wal) fn waiting_and_failed_bytes(&self, queue: u32) -> (u64, u64) {
+        let owner = self
+            .ingestor(queue)
+            .and_then(|it| it.owner)
+            .unwrap_or(queue);
+        let ids = self.forward_queues_of(owner).iter().chain([&owner]);
+        let known = ids.clone().filter_map(|id| self.ingestor(*id));
+        let waiting = known.map(|it| it.tally.backlog_bytes).sum();
+        (waiting, ids.map(|id| self.failed_bytes(*id)).sum())
+    }
+
     /// `None` stands for the Ingestors whose namespace the journal doesn't know.
     fn pool_usage_by_namespace(&self) -> BTreeMap<Option<&str>, NamespaceUsage> {
         let mut usages: BTreeMap<_, NamespaceUsage> = BTreeMap::new();

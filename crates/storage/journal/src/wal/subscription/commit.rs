@@ -22,7 +22,7 @@ use base::{Bucket, IngestorUid, Position, letter_kind::LetterKind, locks::FairGu
 /// Number of events of one call whose dead letters wait for a commit together.
 const PARALLEL_LETTERS: usize = 256;
 
-const NO_ROOM: &str = "dead letters fill the Ingestor's share of the journal: retry or cancel them";
+const NO_ROOM: &str = "the journal has no room for another dead letter: retry or cancel some";
 
 /// Result of an attempt to add outcomes of events to the next group commit.
 enum Staging {

@@ -199,6 +199,61 @@ fn a_share_that_is_full_of_dead_letters_takes_their_retries_and_cancellations() 
 }
 
 #[test]
+fn retries_of_many_items_that_fail_again_jam_nothing() {
+    let teams = Teams::with(small_share());
+    let (journal, mapping) = (&teams.journal, id("mapping"));
+    let end = |position, indexes: std::ops::Range<u32>| {
+        let letter = |index| Letter {
+            index,
+            reason: "Why".into(),
+            message: String::new(),
+        };
+        let outcome = EventOutcome {
+            position,
+            end: if indexes.is_empty() {
+                OutcomeKind::Observed
+            } else {
+                OutcomeKind::DeadLettered
+            },
+            items: ItemCounts::default(),
+            letters: indexes.map(letter).collect(),
+            observation: None,
+        };
+        journal
+            .drive(teams.core.commit(&mapping, vec![outcome]))
+            .unwrap();
+    };
+    // Each retry stores the whole event, so all of them take three shares.
+    let retry_what_fits = || -> Vec<Position> {
+        let retry = |(_, id)| {
+            let mut event = journal.drive(journal.wal.letter(id)).unwrap().event;
+            event.origin = Origin::Replay { letter: id };
+            Some(
+                journal
+                    .drive(journal.wal.replay(event, false))
+                    .ok()?
+                    .position,
+            )
+        };
+        let letters = journal.queues.unreplayed_letters(&[id("mapping")]);
+        letters.into_iter().map_while(retry).collect()
+    };
+    end(teams.append(&mapping), 0..250);
+    let last_of_sender = teams.append(&mapping);
+    for position in retry_what_fits().into_iter().chain([last_of_sender]) {
+        end(position, 0..1);
+    }
+    assert!(journal.wal.share(&mapping).used > SHARE_BYTES * 3 / 2);
+    // The mapping is mended.
+    while teams.counts("mapping").unhandled > 0 {
+        let retried = retry_what_fits();
+        assert!(!retried.is_empty());
+        retried.into_iter().for_each(|position| end(position, 0..0));
+    }
+    assert_eq!(journal.wal.tally(&mapping).observed, 251);
+}
+
+#[test]
 fn events_stay_queued_where_their_dead_letters_would_outgrow_the_share() {
     let teams = Teams::with(small_share());
     let waiting: Vec<_> = std::iter::from_fn(|| teams.receive(BILLING, None).ok()).collect();
