@@ -124,7 +124,8 @@ const listsAFailingDestinationOnce = async (page, shop) => {
   await shop.sendStripe('stripe', stripeEvent('evt_5', 'invoice.paid', {}));
   await go(page, 'Overview');
   await page.getByRole('heading', { name: /billing \(127.0.0.1.*\) has been failing since/ }).waitFor();
-  assert.equal(await page.locator('.notice', { hasText: 'database is read-only' }).count(), 1);
+  assert.equal(await page.locator('.notice', { hasText: 'Last answer: 503' }).count(), 1);
+  assert.equal(await page.locator('.notice', { hasText: 'database is read-only' }).count(), 0);
   await assertAccessible(page, 'overview');
   await page.locator('.target').getByRole('link', { name: 'billing', exact: true }).first().click();
   await page.getByText(/The charts show only \w+ and its deliveries to billing/).waitFor();
