@@ -130,7 +130,14 @@ const listedOutcomes = () => {
  * @param {(found: number) => boolean} goOn
  */
 const findTargets = async goOn => {
-  const found = { targets: /** @type {Target[]} */ ([]), expired: 0, cancelled: 0, delivered: 0, failures: 0, remarks: new Set() };
+  const found = {
+    targets: /** @type {Target[]} */ ([]),
+    expired: 0,
+    cancelled: 0,
+    delivered: 0,
+    failures: 0,
+    remarks: new Set(),
+  };
   const requests = listedOutcomes().map(undeliveredRequest);
   // A sender's repeat at another gateway has the same webhook-id, and one of their dead letters is enough.
   const webhookIds = new Set();
