@@ -391,15 +391,7 @@ fn degraded_condition(
     let behind =
         forward::behind_condition(inputs).or_else(|| subscription::publisher_condition(inputs));
     if inputs.facts.is_some_and(|report| report.share_full) {
-        let consequence = journal_usage::consequence_of_full_share(inputs);
-        let letters = dead_letters::share_taken(inputs);
-        let message = match letters {
-            Some(_) => format!("the Ingestor's share of the journal is full; {consequence}"),
-            None => format!("the backlog has used up its share of the journal; {consequence}"),
-        };
-        let causes = letters.into_iter().chain(behind.map(|it| it.message));
-        let parts: Vec<_> = [message].into_iter().chain(causes).collect();
-        return condition_true(Reason::BacklogFull, parts.join("; "));
+        return journal_usage::full_share_condition(inputs, behind);
     }
     let backlog = forward::dropped_condition(inputs).or(behind);
     let backlog = backlog.or_else(|| dead_letters::overdue_condition(inputs));

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use super::{StatusInputs, dead_letters, saturating_i64, to_timestamp};
-use api::ingestor::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN};
+use api::{
+    condition::Reason,
+    ingestor::{BACKLOG_GROWING, DEAD_LETTERS_EVICTED, EvictedDeadLetters, IDS_FORGOTTEN},
+};
 use base::Millis;
 use controllers::conditions::{ConditionState, parse_time};
 
@@ -53,6 +56,22 @@ pub(super) fn forgotten_ids_condition(inputs: &StatusInputs<'_>) -> Option<Condi
     let message = "within the last hour, a gateway has forgotten the oldest ids of deliveries for lack of room, so a late repeat is delivered again. Shorten the idempotency window, or ask the administrator to raise --journal-keys";
     let forgets_ids = inputs.facts?.journal_usage.forgets_ids;
     forgets_ids.then(|| ConditionState::new(true, IDS_FORGOTTEN, message))
+}
+
+/// `behind` says which Destination or subscriber holds the events up.
+pub(super) fn full_share_condition(
+    inputs: &StatusInputs<'_>,
+    behind: Option<ConditionState>,
+) -> ConditionState {
+    let consequence = consequence_of_full_share(inputs);
+    let letters = dead_letters::share_taken(inputs);
+    let message = match letters {
+        Some(_) => format!("the Ingestor's share of the journal is full; {consequence}"),
+        None => format!("the backlog has used up its share of the journal; {consequence}"),
+    };
+    let causes = letters.into_iter().chain(behind.map(|it| it.message));
+    let parts: Vec<_> = [message].into_iter().chain(causes).collect();
+    ConditionState::new(true, Reason::BacklogFull.as_str(), parts.join("; "))
 }
 
 pub(super) const fn consequence_of_full_share(inputs: &StatusInputs<'_>) -> &'static str {
