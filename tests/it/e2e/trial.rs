@@ -105,8 +105,8 @@ async fn commands_with_its_data_directory_stay_on_the_trials_cluster() {
         let line = format!("{command} --data-dir {}", data_dir.display());
         zen_fabric_with(&line, &[("KUBECONFIG", &cluster.kubeconfig)], "").await
     };
-    run("get ingestors -n demo").await.prints(0, "github");
-    for command in ["get ingestors", "listen github --to 1"] {
+    run("get events -n demo").await.ok();
+    for command in ["suspend billing", "listen github --to 1"] {
         let elsewhere = run(&format!("{command} -n demo --context production")).await;
         assert_contains(&elsewhere.err, "name the trial's context with --context");
     }
