@@ -86,7 +86,7 @@ gateway:
     # whichever gateway it reaches. It costs CPU, and traffic between gateways on the port 8088 (docs/ring.md).
     enabled: false
     # Number of gateways that store the events of one webhook. 0: all. Set 3 if 100 or more webhooks share more than
-    # three gateways with a store (docs/sizing.md). Version 0.6.0 refuses it, so set it once all gateways are newer.
+    # three gateways with a store (docs/sizing.md).
     gatewaysPerEndpoint: 0
   # Object storage for the gateways' journals. If a gateway is lost with its volume, another one sends its events
   # (docs/store.md).

@@ -85,12 +85,6 @@ impl Month<'_> {
             grep -E '^  (historyBytes|persistence):' old/my.yaml > old/sizes
             sed -i '/^gateway:/r old/sizes' my.yaml";
         self.shell.run(keep_sizes).await?;
-        if self.setup == Setup::NoClaims {
-            // The chart of 0.5.0 always makes claims, and no upgrade can drop them.
-            self.shell
-                .run("rm -r old/charts; ln -s ../charts old/")
-                .await?;
-        }
         Ok(commit)
     }
 
