@@ -5,7 +5,7 @@ wins. Called with (list $ "core").
 {{- define "zen-fabric.podLabels" -}}
 {{- $all := (index . 0).Values -}}
 {{- $role := index . 1 -}}
-{{- $own := (index $all $role | default dict).podLabels -}}
+{{- $own := (index $all $role).podLabels -}}
 {{- include "zen-fabric.refuseOwnLabels" (list "podLabels" $all.podLabels) -}}
 {{- if eq $role "jobs" }}{{ include "zen-fabric.refuseOwnLabels" (list "jobs.podLabels" $own) }}{{ end -}}
 {{- include "zen-fabric.overlay" (list $all.commonLabels $all.podLabels $own) -}}
@@ -15,10 +15,10 @@ wins. Called with (list $ "core").
 {{- define "zen-fabric.podAnnotations" -}}
 {{- $all := (index . 0).Values -}}
 {{- $own := dict -}}
-{{- if and (eq (index . 1) "gateway") (not (include "zen-fabric.hasClaims" (index . 0))) -}}
+{{- if and (eq (index . 1) "gateway") (not $all.gateway.persistence.enabled) -}}
 {{- $own = dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "data" -}}
 {{- end -}}
-{{- include "zen-fabric.overlay" (list $own $all.podAnnotations (index $all (index . 1) | default dict).podAnnotations) -}}
+{{- include "zen-fabric.overlay" (list $own $all.podAnnotations (index $all (index . 1)).podAnnotations) -}}
 {{- end }}
 
 {{/* A list of maps as one, in YAML. Later entries win, also empty ones, which `merge` would pass over. */}}
@@ -182,5 +182,5 @@ readinessProbe:
 
 {{/* Name of the PriorityClass that the chart creates, or nothing. A class's value is immutable, so it is in the name. */}}
 {{- define "zen-fabric.priorityClass" -}}
-{{- if (.Values.priorityClass).create }}zen-{{ .Release.Namespace }}-{{ .Release.Name }}-{{ int .Values.priorityClass.value }}{{ end -}}
+{{- if .Values.priorityClass.create }}zen-{{ .Release.Namespace }}-{{ .Release.Name }}-{{ int .Values.priorityClass.value }}{{ end -}}
 {{- end }}

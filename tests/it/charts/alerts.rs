@@ -834,17 +834,12 @@ fn dashboard_and_documents_have_valid_promql() {
     assert_nothing_found(&queries);
 }
 
-/// `helm upgrade --reuse-values` renders the chart without the defaults that the installed release didn't have.
 #[test]
 #[ignore = "needs helm: make test-ignored"]
-fn delivery_objective_may_be_missing() {
-    let with = |value: &str| {
-        let objective = format!("--set=monitoring.rules.objectives.delivery={value}");
-        render(&["--set=monitoring.rules.enabled=true", &objective])
-    };
-    let default = render(&["--set=monitoring.rules.enabled=true"]);
-    assert_eq!(with("null"), default);
-    assert_ne!(with("95"), default);
+fn delivery_objective_changes_the_rules() {
+    let rules = "--set=monitoring.rules.enabled=true";
+    let objective = "--set=monitoring.rules.objectives.delivery=95";
+    assert_ne!(render(&[rules, objective]), render(&[rules]));
 }
 
 #[test]

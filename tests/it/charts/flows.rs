@@ -177,15 +177,14 @@ fn policies_allow_only_needed_flows() {
     }
 }
 
-/// `null` stands for `helm upgrade --reuse-values` from a release without that value.
 #[test]
 #[ignore = "needs helm: make test-ignored"]
 fn peers_of_the_api_server_reach_metrics_and_the_chosen_port_for_teams() {
-    for (peers, admits_kube_system) in [("null", true), ("[]", false)] {
+    for (peers, admits_kube_system) in [("{}", true), (r#"{"apiServerPeers":[]}"#, false)] {
         let text = render(&[
             "--set=networkPolicy.enabled=true,networkPolicy.apiServer={10.0.0.10/32}",
             "--set=networkPolicy.monitoring[0].ipBlock.cidr=192.0.2.1/32",
-            &format!("--set-json=networkPolicy.apiServerPeers={peers}"),
+            &format!("--set-json=networkPolicy={peers}"),
             "--set=teams.enabled=true,teams.port=10250",
             "--set=teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
         ]);

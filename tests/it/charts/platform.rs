@@ -5,10 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use super::{
-    charts, copy,
-    golden::values_files,
-    objects::{lines, objects},
-    output_of, render, render_files,
+    charts, copy, golden::values_files, objects::objects, output_of, render, render_files,
 };
 use crate::common::assert_contains;
 
@@ -41,21 +38,17 @@ fn labels_reach_every_object_and_pod() {
     assert_eq!(pods, 6);
 }
 
-/// `helm upgrade --reuse-values` renders the chart without the defaults that the installed release didn't have.
+/// `helm upgrade --reuse-values` renders the chart without the defaults that 0.7.0 didn't have. An empty key in a file
+/// of values removes its default too.
 #[test]
 #[ignore = "needs helm: make test-ignored"]
-fn later_values_may_be_missing() {
-    let later = "commonLabels podLabels podAnnotations jobs teams gateway.trustedCa gateway.extraVolumes \
-        gateway.extraVolumeMounts core.extraVolumes core.extraVolumeMounts gateway.service.loadBalancerSourceRanges \
-        gateway.store gateway.serviceAccount gateway.autoscaling gateway.persistence.enabled gateway.defaultReplicas \
-        gateway.deadLetterAge";
-    let removed = Vec::from_iter(later.split(' ').map(|name| format!("{name}=null")));
+fn new_and_empty_values_may_be_missing() {
+    let names = "gateway.deadLetterAge commonLabels podLabels podAnnotations gateway.extraVolumes \
+        gateway.extraVolumeMounts core.extraVolumes core.extraVolumeMounts gateway.service.loadBalancerSourceRanges";
+    let removed = Vec::from_iter(names.split(' ').map(|name| format!("{name}=null")));
     let removed = format!("--set={}", removed.join(","));
     let drill = "--set=drill.enabled=true";
     assert_eq!(render(&[drill, &removed]), render(&[drill]));
-    let ca = "--set=gateway.trustedCa.secretName=company-ca";
-    let others = removed.replace("gateway.trustedCa=", "gateway.trustedCa.key=");
-    assert_eq!(lines(&render(&[ca, &others])), lines(&render(&[ca])));
 }
 
 #[test]

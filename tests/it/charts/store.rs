@@ -127,7 +127,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
 /// The same beside [`STORE`] and [`AUTOSCALING`].
 const MISTAKES_WITH_AUTOSCALING: &[(&str, &[&str])] = &[
     (
-        "gateway.store=null",
+        "gateway.store.url=,gateway.store.keySecret=",
         &["gateway.autoscaling.enabled needs gateway.store.url"],
     ),
     (
@@ -140,7 +140,7 @@ const MISTAKES_WITH_AUTOSCALING: &[(&str, &[&str])] = &[
     ),
     (
         "gateway.autoscaling.maxReplicas=null",
-        &["gateway.autoscaling.maxReplicas is needed"],
+        &["gateway.autoscaling", "maxReplicas"],
     ),
     (
         "gateway.autoscaling.minReplicas=7",

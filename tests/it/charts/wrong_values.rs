@@ -148,6 +148,26 @@ fn mistake_is_explained() {
     render(&["--set=global.region=eu"]);
 }
 
+/// `null` removes a default. A missing switch would otherwise count as off.
+#[test]
+#[ignore = "needs helm: make test-ignored"]
+fn removed_default_is_named() {
+    for (parent, name) in [
+        ("gateway", "store"),
+        ("gateway", "deliveries"),
+        ("gateway.store", "compression"),
+        ("gateway.persistence", "enabled"),
+        ("teams", "port"),
+        ("networkPolicy", "apiServerPeers"),
+        ("monitoring.rules.objectives", "delivery"),
+    ] {
+        assert_refused(
+            &format!("--set={parent}.{name}=null"),
+            &["schema", parent, name],
+        );
+    }
+}
+
 #[test]
 #[ignore = "needs helm: make test-ignored"]
 fn the_port_for_teams_is_unprivileged_and_unused() {

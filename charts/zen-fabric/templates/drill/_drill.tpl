@@ -1,6 +1,6 @@
 {{/* Not empty if the test Pod forwards events. Gateways that may not read Destinations can't. */}}
 {{- define "zen-fabric.testsForward" -}}
-{{- if and (.Values.tests).forward (ne (toString .Values.gateway.deliveries) "false") }}true{{ end -}}
+{{- if and .Values.tests.forward .Values.gateway.deliveries }}true{{ end -}}
 {{- end }}
 
 {{/* The rules of a Role for the objects that `drill` and `check --forward` create. */}}
@@ -23,7 +23,7 @@
 - apiGroups: [zen.watcher.io]
   resources: [observations]
   verbs: [list, watch, deletecollection]
-{{- if ne (toString .Values.gateway.deliveries) "false" }}
+{{- if .Values.gateway.deliveries }}
 # Its events are forwarded to a second Ingestor.
 - apiGroups: [zen.watcher.io]
   resources: [ingestors]

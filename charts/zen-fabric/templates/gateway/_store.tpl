@@ -1,6 +1,6 @@
-{{/* "true" if gateways have a store. Values that an earlier release has stored have no `gateway.store`. */}}
+{{/* "true" if gateways have a store. */}}
 {{- define "zen-fabric.hasStore" -}}
-{{- if (.Values.gateway.store).url }}true{{ end -}}
+{{- if .Values.gateway.store.url }}true{{ end -}}
 {{- end }}
 
 {{/*
@@ -11,7 +11,7 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- $gateway := .Values.gateway -}}
 {{- if kindIs "string" $gateway.replicas -}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
-{{ max 1 $gateway.defaultReplicas ($running.spec).replicas }}
+{{ max $gateway.defaultReplicas ($running.spec).replicas }}
 {{- else if $gateway.replicas -}}
 {{ $gateway.replicas }}
 {{- end -}}
@@ -20,14 +20,14 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{/* The least number of gateways that the values ask for. Empty if they leave it to somebody else. */}}
 {{- define "zen-fabric.fewestGateways" -}}
 {{- $gateway := .Values.gateway -}}
-{{- if ($gateway.autoscaling).enabled -}}
+{{- if $gateway.autoscaling.enabled -}}
 {{ $gateway.autoscaling.minReplicas }}
 {{- else -}}
 {{ include "zen-fabric.gatewayReplicas" . }}
 {{- end -}}
 {{- end }}
 
-{{/* The flags for the store. They aren't variables, so that an older image fails instead of ignoring the store. */}}
+{{/* The flags for the store. */}}
 {{- define "zen-fabric.storeArgs" -}}
 {{- $store := .Values.gateway.store -}}
 - {{ printf "--store=%s" $store.url | quote }}
@@ -44,7 +44,7 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- with $store.format }}
 - --store-format={{ . }}
 {{- end }}
-{{- if eq (toString $store.compression) "false" }}
+{{- if not $store.compression }}
 - --store-compression=off
 {{- end }}
 {{- range $name, $url := .Values.gateway.externalStores }}
@@ -57,7 +57,7 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{/* Fails if gateways couldn't work with the values of the store, or wouldn't use them. */}}
 {{- define "zen-fabric.checkStore" -}}
 {{- $gateway := .Values.gateway -}}
-{{- $store := $gateway.store | default dict -}}
+{{- $store := $gateway.store -}}
 {{- $network := .Values.networkPolicy -}}
 {{- range $gateway.extraArgs -}}
 {{- with regexFind "^--store[^=]*" . -}}
@@ -102,10 +102,6 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- end -}}
 {{- if eq (toString $gateway.store.mode) "drain" -}}
 {{- fail "gateway.autoscaling.enabled doesn't work with gateway.store.mode drain, in which new events stay on the gateways' volumes: turn autoscaling off, and set gateway.replicas to the present number of gateways" -}}
-{{- end -}}
-{{- /* `helm upgrade --reuse-values` may have no such keys. */ -}}
-{{- range list "minReplicas" "maxReplicas" "targetCPUUtilization" -}}
-{{- if not (get $scale .) }}{{ fail (printf "gateway.autoscaling.%s is needed with gateway.autoscaling.enabled" .) }}{{ end -}}
 {{- end -}}
 {{- if gt (int $scale.maxReplicas) 8 -}}
 {{- fail (printf "gateway.autoscaling.maxReplicas is %v, but a store has journals for at most 8 gateways: lower it" $scale.maxReplicas) -}}

@@ -4,7 +4,7 @@ its command lacks values-ha.yaml, and would also remove gateways with their even
 */}}
 {{- define "zen-fabric.checkUpgrade" -}}
 {{- $gateway := .Values.gateway -}}
-{{- if not (or ($gateway.ring).enabled $gateway.secretsByName .Values.networkPolicy.enabled) -}}
+{{- if not (or $gateway.ring.enabled $gateway.secretsByName .Values.networkPolicy.enabled) -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
 {{- $running := toJson .spec.template.spec.containers -}}
 {{- if and (contains "--secrets-by-name" $running) (contains "ZEN_RING" $running) -}}
@@ -16,7 +16,7 @@ its command lacks values-ha.yaml, and would also remove gateways with their even
 
 {{/* Refuses an upgrade that removes a store which still takes events. Nobody would deliver those that wait in it. */}}
 {{- define "zen-fabric.checkStoreRemoval" -}}
-{{- if not (.Values.gateway.store).url -}}
+{{- if not .Values.gateway.store.url -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
 {{- $running := toJson .spec.template.spec.containers -}}
 {{- $stays := contains "\"--store=" (toJson $.Values.gateway.extraArgs) -}}

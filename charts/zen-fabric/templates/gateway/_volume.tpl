@@ -1,14 +1,9 @@
-{{/* "true" if gateways have volume claims. Values that an earlier release has stored don't say. */}}
-{{- define "zen-fabric.hasClaims" -}}
-{{- if ne (toString .Values.gateway.persistence.enabled) "false" }}true{{ end -}}
-{{- end }}
-
 {{/* Fails if gateways without claims could lose or strand events, or if an upgrade would add the claims. */}}
 {{- define "zen-fabric.checkClaims" -}}
 {{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) -}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- $store := .Values.gateway.store | default dict -}}
-{{- if include "zen-fabric.hasClaims" . -}}
+{{- $store := .Values.gateway.store -}}
+{{- if .Values.gateway.persistence.enabled -}}
 {{- if and $running (not $running.spec.volumeClaimTemplates) -}}
 {{- fail "the gateways run without claims, which an upgrade can't add: set gateway.persistence.enabled=false. To add them on purpose, see docs/scaling.md#gateways-without-claims" -}}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- $scale := .Values.gateway.autoscaling | default dict }}
+{{- $scale := .Values.gateway.autoscaling }}
 {{- if $scale.enabled }}
 {{- include "zen-fabric.checkGatewayAutoscaling" . }}
 {{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) }}

@@ -7,7 +7,7 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
   labels: {{- include "zen-fabric.labels" (list . "gateway") | nindent 4 }}
-  {{- with (.Values.gateway.serviceAccount).annotations }}
+  {{- with .Values.gateway.serviceAccount.annotations }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 ---
@@ -20,7 +20,7 @@ rules:
   - apiGroups: [zen.watcher.io]
     resources: [ingestors]
     verbs: [get, list, watch]
-  {{- if ne (toString .Values.gateway.deliveries) "false" }}
+  {{- if .Values.gateway.deliveries }}
   # Where events and Observations are sent. The page lists those that don't work.
   - apiGroups: [zen.watcher.io]
     resources: [destinations]

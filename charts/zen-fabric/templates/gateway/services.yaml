@@ -38,6 +38,6 @@ spec:
   selector: {{- include "zen-fabric.selector" (list . "gateway") | nindent 4 }}
   ports:
     - { name: journal, port: 8084, targetPort: journal }
-    {{- if (.Values.gateway.ring).enabled }}
+    {{- if .Values.gateway.ring.enabled }}
     - { name: ring, port: 8088, targetPort: ring }
     {{- end }}

@@ -1,6 +1,6 @@
 {{- $full := include "zen-fabric.fullname" . }}
 {{- $gateway := .Values.gateway }}
-{{- $ca := $gateway.trustedCa | default dict }}
+{{- $ca := $gateway.trustedCa }}
 {{- $caName := $ca.configMapName | default $ca.secretName }}
 {{- if and $ca.configMapName $ca.secretName }}
 {{- fail "gateway.trustedCa: set configMapName or secretName, not both" }}
@@ -13,13 +13,13 @@
 {{- include "zen-fabric.checkStoreRemoval" . }}
 {{- include "zen-fabric.checkStore" . }}
 {{- include "zen-fabric.checkClaims" . }}
-{{- $hasClaims := include "zen-fabric.hasClaims" . }}
+{{- $hasClaims := $gateway.persistence.enabled }}
 {{- $resources := $gateway.resources }}
 {{- if not $hasClaims }}
 {{- $resources = merge (deepCopy ($resources | default dict)) (dict "requests" (dict "ephemeral-storage" $gateway.persistence.size)) }}
 {{- end }}
 {{- $hasStore := include "zen-fabric.hasStore" . }}
-{{- $hasRing := ($gateway.ring).enabled }}
+{{- $hasRing := $gateway.ring.enabled }}
 {{- /* After its last answer, a gateway needs up to 10 s to hand its stored journals over. */}}
 {{- $gracePeriod := add $gateway.preStopSeconds $gateway.gracePeriodSeconds (ternary 10 0 (not (empty $hasStore))) }}
 apiVersion: apps/v1
@@ -29,7 +29,7 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "zen-fabric.labels" (list . "gateway") | nindent 4 }}
 spec:
-  {{- if ($gateway.autoscaling).enabled }}
+  {{- if $gateway.autoscaling.enabled }}
   {{- /* The autoscaler's number stays as it is. The field is never left out: all gateways but one would end. */}}
   {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" $full) }}
   replicas: {{ .spec.replicas }}
@@ -97,7 +97,7 @@ spec:
             {{- if $hasStore }}
             {{- include "zen-fabric.storeArgs" . | nindent 12 }}
             {{- end }}
-            {{- if and $hasRing ($gateway.ring).gatewaysPerEndpoint }}
+            {{- if and $hasRing $gateway.ring.gatewaysPerEndpoint }}
             - --ring-gateways-per-endpoint={{ int $gateway.ring.gatewaysPerEndpoint }}
             {{- end }}
             {{- with .Values.clusterName }}
@@ -159,14 +159,14 @@ spec:
           {{- if or $hasRing $gateway.extraEnv }}
           env:
             {{- if $hasRing }}
-            # Sets --ring. During an upgrade, older images ignore this variable, but would refuse the flag.
+            # Sets --ring.
             - { name: ZEN_RING, value: {{ include "zen-fabric.gatewayAddresses" (list . 8088) | quote }} }
             {{- end }}
             {{- with $gateway.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           {{- end }}
-          {{- with ($gateway.store).credentialsSecret }}
+          {{- with $gateway.store.credentialsSecret }}
           envFrom:
             - secretRef: { name: {{ quote . }} }
           {{- end }}
@@ -227,7 +227,7 @@ spec:
           configMap:
             name: {{ quote $caName }}
           {{- end }}
-            items: [{ key: {{ $ca.key | default "ca.crt" | quote }}, path: ca.crt }]
+            items: [{ key: {{ $ca.key | quote }}, path: ca.crt }]
         {{- end }}
         {{- if $hasStore }}
         - name: store-key

@@ -180,7 +180,7 @@ spec:
           annotations:
             summary: "{{`The store's copy of a journal was damaged or older, so the volume of {{ $labels.pod }} may have the only copy of events.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabriccachesetaside
-        {{- if (.Values.gateway.autoscaling).enabled }}
+        {{- if .Values.gateway.autoscaling.enabled }}
         - alert: ZenFabricLocalEventsAtRisk
           # What could move has moved by then: ordered events and dead letters are left.
           expr: zen_fabric_store_local_waiting{ {{- $here -}} } > 0 and on (pod) zen_fabric_store_available{ {{- $here -}} } == 1
@@ -346,7 +346,7 @@ spec:
             runbook_url: {{ $rules.runbookUrl }}#zenfabricregionsdiffer
         - alert: ZenFabricRingSplit
           # A gateway reports 0 while it is no member: it is unready, or its store is down or in the mode drain.
-          # One that is older or lacks --ring reports nothing.
+          # One that lacks --ring reports nothing.
           expr: |-
             min(zen_fabric_gateway_ring_members{ {{- $here -}} } > 0)
               < count(
@@ -496,8 +496,6 @@ spec:
         {{- $observed := printf `sum(increase(zen_fabric_engine_end_to_end_seconds_bucket{%s,le="+Inf"}[WINDOW]))` $here }}
         {{- $fast := printf `sum(increase(zen_fabric_engine_end_to_end_seconds_bucket{%s,le="0.25"}[WINDOW]))` $here }}
         {{- $waits := printf `max(zen_fabric_engine_due_seconds{%s} > bool 60 or zen_fabric_engine_missing_events{%s} > bool 0)` $here $here }}
-        {{- /* `helm upgrade --reuse-values` may have no such key. */}}
-        {{- $delivery := $rules.objectives.delivery | default 99 }}
         {{- range list (dict "long" "1h" "short" "5m" "burn" 14.4) (dict "long" "3d" "short" "6h" "burn" 1.0) }}
         - alert: ZenFabricAnswersBudgetBurn
           # Requests that are refused for a fault of the sender or of an Ingestor don't count.
@@ -533,10 +531,10 @@ spec:
             {{- $within := printf `sum by (exported_namespace) (increase(zen_fabric_forward_destination_delivery_seconds_bucket{%s,BOUND}[WINDOW]) unless on (exported_namespace, destination) %s)` $destinations $paused }}
             {{- $all := replace "BOUND" `le="+Inf"` $within }}
             {{- $late := printf "(%s - %s)" $all (replace "BOUND" `le=~"10|10[.]0"` $within) }}
-            {{- include "zen-fabric.burns" (list . $delivery $late $all) | nindent 12 }}
+            {{- include "zen-fabric.burns" (list . $rules.objectives.delivery $late $all) | nindent 12 }}
           labels: { severity: warning, window: {{ .long }}, {{ $about }} }
           annotations:
-            summary: Within {{ .long }}, more forwarded events of the namespace {{`{{ $labels.exported_namespace }}`}} took over 10 s to arrive than the objective of {{ $delivery }} % allows.
+            summary: Within {{ .long }}, more forwarded events of the namespace {{`{{ $labels.exported_namespace }}`}} took over 10 s to arrive than the objective of {{ $rules.objectives.delivery }} % allows.
             runbook_url: {{ $rules.runbookUrl }}#zenfabricdeliverybudgetburn
         {{- end }}
 {{- end }}

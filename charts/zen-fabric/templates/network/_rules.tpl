@@ -53,16 +53,14 @@
 {{- end -}}
 {{- end }}
 
-{{/* Where the API server's requests to Pods come from. Values that an earlier release has stored get the default. */}}
+{{/* Where the API server's requests to Pods come from. */}}
 {{- define "zen-fabric.apiServerPeers" -}}
 {{- $network := .Values.networkPolicy -}}
 {{- $peers := list -}}
 {{- range $network.apiServer -}}
 {{- $peers = append $peers (dict "ipBlock" (dict "cidr" .)) -}}
 {{- end -}}
-{{- $kubeSystem := dict "namespaceSelector" (dict "matchLabels" (dict "kubernetes.io/metadata.name" "kube-system")) -}}
-{{- $further := kindIs "slice" $network.apiServerPeers | ternary $network.apiServerPeers (list $kubeSystem) -}}
-{{- concat $peers $further | toYaml -}}
+{{- concat $peers $network.apiServerPeers | toYaml -}}
 {{- end }}
 
 {{/*

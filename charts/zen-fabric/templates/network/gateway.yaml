@@ -55,7 +55,7 @@ spec:
         - { protocol: TCP, port: {{ include "zen-fabric.teamsPort" . }} }
     {{- end }}
     {{- include "zen-fabric.metricsIngress" . | nindent 4 }}
-    {{- if (.Values.gateway.ring).enabled }}
+    {{- if .Values.gateway.ring.enabled }}
     - from:
         - podSelector:
             matchLabels: {{- include "zen-fabric.selector" (list . "gateway") | nindent 14 }}
@@ -74,7 +74,7 @@ spec:
         - { protocol: TCP, port: {{ $port }} }
         {{- end }}
     {{- end }}
-    {{- if (.Values.gateway.ring).enabled }}
+    {{- if .Values.gateway.ring.enabled }}
     - to:
         - podSelector:
             matchLabels: {{- include "zen-fabric.selector" (list . "gateway") | nindent 14 }}

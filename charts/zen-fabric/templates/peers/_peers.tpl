@@ -16,7 +16,7 @@ the policies' rule for the API server changes: with a wrong rule, the Job fails 
 */}}
 {{- define "zen-fabric.certifyUpgradeHook" -}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
-{{- if not (and (.Values.gateway.autoscaling).enabled ($running.spec).replicas) -}}
+{{- if not (and .Values.gateway.autoscaling.enabled ($running.spec).replicas) -}}
 pre-upgrade
 {{- else if include "zen-fabric.changesApiServerRule" . -}}
 pre-upgrade

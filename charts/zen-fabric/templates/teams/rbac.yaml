@@ -8,7 +8,7 @@
 {{- end }}
 {{- /* Pods that `kubectl scale` or an autoscaler may add. Each costs a command one request to the API server. */}}
 {{- $further := 8 }}
-{{- if (.Values.gateway.autoscaling).enabled }}
+{{- if .Values.gateway.autoscaling.enabled }}
 {{- /* One beyond the maximum: its absence tells a command that it has found all. */}}
 {{- $further = sub (add1 .Values.gateway.autoscaling.maxReplicas) $replicas | int }}
 {{- end }}

@@ -29,7 +29,7 @@ spec:
         - --fleet={{ .Values.fleet }}
         - --namespace={{ .Release.Namespace }}
       env:
-        # One team's broken object must not stop a rollout. A variable, since an older image refuses unknown flags.
+        # One team's broken object must not stop a rollout.
         - { name: ZEN_FABRIC_ONLY_FLEET, value: "true" }
         {{- if include "zen-fabric.testsForward" . }}
         - { name: ZEN_FABRIC_FORWARD, value: "true" }

@@ -31,7 +31,7 @@ spec:
         - --fleet=zen-fabric
         - --namespace=zen-system
       env:
-        # One team's broken object must not stop a rollout. A variable, since an older image refuses unknown flags.
+        # One team's broken object must not stop a rollout.
         - { name: ZEN_FABRIC_ONLY_FLEET, value: "true" }
       securityContext:
         allowPrivilegeEscalation: false
