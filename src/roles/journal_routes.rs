@@ -9,7 +9,6 @@ use super::{
     map::BucketOwners,
 };
 use base::time::Clock;
-use config::Config;
 use journal::{Local, wal::Wal};
 use lifecycle::ServedJournal;
 use ops::admin::{self, journals::StoreSource, token};
@@ -90,26 +89,17 @@ impl JournalRoutes {
         ingress: &Ingress,
         tokens: &AdminTokens,
         store: Option<StoreSource>,
-        config: &Config,
     ) -> Router {
         let (token, page_token) = (tokens.admin.clone(), tokens.page.clone());
         let server = Arc::new(page::PageServer {
             journal: Arc::<Wal>::clone(&self.journal.wal),
-            fact_source: self.journal.handle.facts(),
             recent: self.journal.handle.recent(),
             history: self.journal.handle.history(),
-            purging: self.journal.purging(),
             fleet: Arc::clone(&ingress.fleet_view),
             health: Arc::clone(&ingress.health),
-            stored_observations: ingress.observation_count.subscribe(),
             clock: Arc::clone(&ingress.clock),
             gateway_name: self.journal.name.clone(),
             store,
-            dead_letter_ttl: config
-                .journal
-                .letter_age
-                .unwrap_or(std::time::Duration::MAX),
-            started_at: ingress.clock.now(),
             state: page::ServerState::default(),
         });
         let page_routes = page::routes(Arc::clone(&server));

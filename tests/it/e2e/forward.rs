@@ -308,6 +308,29 @@ impl Shop {
         zen_fabric(&format!("events {line} --data-dir {}", data.display())).await
     }
 
+    /// Asks the admin port with the web UI's token.
+    async fn page(&self, path: &str, body: Option<Value>) -> Value {
+        let token = std::fs::read_to_string(self.dir.path().join("data").join(PAGE_FILE)).unwrap();
+        let request = Request::builder()
+            .method(if body.is_some() { "POST" } else { "GET" })
+            .uri(format!("{}{path}", self.dev.ready.admin))
+            .header("authorization", format!("Bearer {}", token.trim()))
+            .header("content-type", "application/json");
+        let body = Full::from(body.map(|it| it.to_string()).unwrap_or_default());
+        let answer = Sender::new().send(request.body(body).unwrap()).await;
+        answer.unwrap().json()
+    }
+
+    /// Returns the events of the Ingestor `hook` that the web UI gets for a selection, the newest first.
+    async fn on_page(&self, selection: Value) -> Vec<Value> {
+        let path = "/v1/namespaces/shop/ingestors/hook/payloads";
+        let answer = self
+            .page(path, Some(json!({ "selection": selection })))
+            .await;
+        let events = answer["events"].as_array();
+        events.unwrap_or_else(|| panic!("{answer}")).clone()
+    }
+
     async fn dead_letters(&self) -> Vec<Value> {
         let lines = self.events("list --json").await.ok();
         lines
@@ -663,6 +686,12 @@ async fn printed_commands_forward_the_sample_also_after_a_restart() {
     assert_contains(&dev.output(), "│ zen-ingestor: demo/github");
 }
 
+fn delivery_to<'a>(event: &'a Value, destination: &str) -> &'a Value {
+    let mut deliveries = event["deliveries"].as_array().unwrap().iter();
+    let delivery = deliveries.find(|it| it["destination"] == destination);
+    delivery.unwrap_or_else(|| panic!("no delivery to {destination}: {event}"))
+}
+
 #[tokio::test]
 async fn page_and_check_show_what_was_sent_and_what_waits() {
     let shop = Shop::start(1).await;
@@ -673,23 +702,17 @@ async fn page_and_check_show_what_was_sent_and_what_waits() {
     for body in ["{}", r#""poison""#] {
         shop.post("", &[], body).await;
     }
-    let token = std::fs::read_to_string(shop.dir.path().join("data").join(PAGE_FILE)).unwrap();
-    let page = found("the page has the counts", async || {
-        let request = Request::get(format!("{}/page/events", shop.dev.ready.admin));
-        let request = request.header("authorization", format!("Bearer {}", token.trim()));
-        let answer = Sender::new()
-            .send(request.body(Full::default()).unwrap())
-            .await;
-        let page = answer.unwrap().json();
-        (page["forwarded"] == json!({ "sent": 1, "backlog": 1 })).then_some(page)
+    eventually("the page has the counts", async || {
+        let objects = shop.page("/ui/objects?namespace=shop", None).await;
+        let entry = &objects["ingestors"][0]["status"]["destinations"][0];
+        entry["sent"] == 1 && entry["backlog"] == 1
     })
     .await;
-    let rows = page["rows"].as_array().unwrap().iter();
-    let rows: Vec<_> = rows.map(|row| json!([row["word"], row["rest"]])).collect();
-    assert_eq!(
-        json!(rows),
-        json!([["Waits", "for billing"], ["Forwarded", "to billing"]])
-    );
+    let events = shop.on_page(json!({})).await;
+    let outcomes = events
+        .iter()
+        .map(|it| &delivery_to(it, "billing")["outcome"]);
+    assert_eq!(Vec::from_iter(outcomes), ["waiting", "sent"]);
 
     shop.until_condition("Degraded=True DestinationBehind")
         .await;

@@ -17,23 +17,29 @@ use crate::common::{
     eventually,
 };
 
-/// Waits until the page has a headline, and returns its problems, each as `label: kind name`.
-async fn until_page_says(dev: &Dev, dir: &Path, headline: &str) -> Vec<String> {
+/// Waits until the page counts so many failures and warnings, and returns their objects, each as `health: kind name`.
+async fn until_page_counts(dev: &Dev, dir: &Path, failures: u64, warnings: u64) -> Vec<String> {
     let token = fs::read_to_string(dir.join("data").join(PAGE_FILE)).unwrap();
-    let page = found(headline, async || {
-        let request = Request::get(format!("{}/page/events", dev.ready.admin));
+    let page = found("the page counts the problems", async || {
+        let request = Request::get(format!("{}/page/objects", dev.ready.admin));
         let request = request.header("authorization", format!("Bearer {}", token.trim()));
         let answer = Sender::new()
             .send(request.body(Full::default()).unwrap())
             .await;
-        Some(answer.unwrap().json()).filter(|page| page["headline"] == headline)
+        Some(answer.unwrap().json())
+            .filter(|page| page["failures"] == failures && page["warnings"] == warnings)
     })
     .await;
-    let line = |need: &Value| {
-        let [label, kind, name] = ["label", "kind", "name"].map(|it| need[it].as_str().unwrap());
-        format!("{label}: {kind} {name}")
+    let line = |object: &Value| {
+        let [health, kind, name] =
+            ["health", "kind", "name"].map(|it| object[it].as_str().unwrap());
+        format!("{health}: {kind} {name}")
     };
-    page["needs"].as_array().unwrap().iter().map(line).collect()
+    let objects = page["objects"].as_array().unwrap().iter();
+    objects
+        .filter(|it| !it["problem"].is_null())
+        .map(line)
+        .collect()
 }
 
 /// Waits until an Ingestor's condition `Ready` is true, with this reason.
@@ -56,7 +62,7 @@ async fn check_and_page_name_what_does_not_work() {
         .create_from(ingestor_manifest("demo", "orders", filter("body.paid")))
         .await;
     until_ready_with(&dev, "orders", "AsExpected").await;
-    until_page_says(&dev, dir.path(), "Nothing needs attention.").await;
+    until_page_counts(&dev, dir.path(), 0, 0).await;
 
     ingestors
         .merge_patch("orders", json!({ "spec": filter("body.") }))
@@ -72,7 +78,7 @@ async fn check_and_page_name_what_does_not_work() {
     let rule = serde_saphyr::from_str(&rule.replace("namespace: shop", "namespace: demo"));
     let rules = dev.api::<RemediationRule>().await;
     rules.create_from(rule.unwrap()).await;
-    let lines = until_page_says(&dev, dir.path(), "3 objects need attention.").await;
+    let lines = until_page_counts(&dev, dir.path(), 3, 0).await;
     let expected = [
         "Not working: Ingestor demo/orders",
         "Not working: Destination demo/chat",
@@ -95,7 +101,7 @@ async fn check_and_page_name_what_does_not_work() {
         .merge_patch("chat", json!({ "spec": { "enabled": false } }))
         .await;
     rules.delete_named("old-certificate").await;
-    until_page_says(&dev, dir.path(), "Nothing needs attention.").await;
+    until_page_counts(&dev, dir.path(), 0, 0).await;
     let checked = dev.run("check", "").await;
     checked.prints(0, "all enabled Ingestors, Destinations and rules work");
 }
@@ -128,7 +134,7 @@ async fn cut_details_are_counted_across_restarts() {
     let orders = ingestor_manifest("demo", "orders", spec);
     dev.api::<Ingestor>().await.create_from(orders).await;
     send_until_cut(&dev, 1).await;
-    let lines = until_page_says(&dev, dir.path(), "Nothing is urgent.").await;
+    let lines = until_page_counts(&dev, dir.path(), 0, 1).await;
     assert_eq!(lines, ["Warning: Ingestor demo/orders"]);
     let note = "note: Ingestor demo/orders is degraded: DetailsTruncated";
     dev.run("check", "").await.complains(0, note);

@@ -1,21 +1,20 @@
-//! Keeps the dead letters that the page shows: events that could not be processed. It does no I/O.
+//! Keeps the dead letters on which the page can try a mapping. It does no I/O.
 
 use std::{
     cmp::Reverse,
-    collections::{HashMap, HashSet, VecDeque},
+    collections::{HashMap, VecDeque, hash_map::Entry},
     ops::ControlFlow,
     time::{Duration, Instant},
 };
 
-use base::{IngestorUid, LetterId, RecordId};
+use base::{IngestorUid, LetterId};
 use journal::LetterSummary;
-use ops::recent::{Kind, Row};
 
 /// Maximum number of dead letters that the page's server remembers, beside the oldest one of each Ingestor.
 const MAX_NEWEST: usize = 500;
 
 /// Maximum number of dead letters per read. Their bodies come from disk, and the admin port drops a request after 10 s.
-pub const BATCH_SIZE: usize = 50;
+pub(crate) const BATCH_SIZE: usize = 50;
 
 /// Time after which a request reads no more dead letters. The next request reads on.
 const TIME_PER_REQUEST: Duration = Duration::from_secs(1);
@@ -25,18 +24,18 @@ const MIN_PAUSE: Duration = Duration::from_secs(10);
 
 /// Returns the Ingestor that `id` names, or that has the forward queue `id`.
 #[must_use]
-pub fn ingestor_of(id: &IngestorUid) -> IngestorUid {
+pub(crate) fn ingestor_of(id: &IngestorUid) -> IngestorUid {
     let queue = id.split_forward_queue();
     queue.map_or_else(|| id.clone(), |(ingestor, _)| ingestor)
 }
 
 /// A scan of all dead letters in the journal. Several requests may take part in it, one after the other.
 #[derive(Debug, Default)]
-pub struct DeadLetterScan {
+pub(crate) struct DeadLetterScan {
     /// `None`: no scan has reached the end yet.
     next_scan_at: Option<Instant>,
     /// The last dead letter that was read. `None`: the scan hasn't begun.
-    pub cursor: Option<LetterId>,
+    pub(crate) cursor: Option<LetterId>,
     dead_letters: DeadLetters,
     time_spent: Duration,
 }
@@ -44,7 +43,7 @@ pub struct DeadLetterScan {
 impl DeadLetterScan {
     /// Returns whether to read dead letters from the journal now: a scan is under way, or its pause is over.
     #[must_use]
-    pub fn is_due(&self, now: Instant) -> bool {
+    pub(crate) fn is_due(&self, now: Instant) -> bool {
         self.next_scan_at.is_none_or(|due_at| due_at <= now)
     }
 
@@ -53,7 +52,7 @@ impl DeadLetterScan {
     /// - `Continue`: the caller reads another batch.
     /// - `Break(Some(..))`: the page shows these dead letters. The scan is complete, or the first scan is paused.
     /// - `Break(None)`: this request's time is up, and the page keeps the result of the previous scan.
-    pub fn add_batch(
+    pub(crate) fn add_batch(
         &mut self,
         batch: Vec<LetterSummary>,
         request_start: Instant,
@@ -87,32 +86,30 @@ impl DeadLetterScan {
 
 /// Dead letters as the page's server has read them from the journal.
 #[derive(Clone, Debug, Default)]
-pub struct DeadLetters {
-    /// For each Ingestor, how many dead letters nobody has processed again, and the oldest of them.
-    oldest: HashMap<IngestorUid, (u64, LetterSummary)>,
+pub(crate) struct DeadLetters {
+    /// For each Ingestor, the oldest dead letter that nobody has processed again.
+    oldest: HashMap<IngestorUid, LetterSummary>,
     /// For each Ingestor, the newest of its other dead letters that nobody has processed again, oldest first.
     newest: HashMap<IngestorUid, VecDeque<LetterSummary>>,
     newest_count: usize,
-    /// Events of which a dead letter was processed again.
-    replayed: HashSet<RecordId>,
 }
 
 impl DeadLetters {
-    /// Adds a dead letter; they must come oldest first. Each Ingestor's first one is kept in `oldest`, with the count
-    /// of all. Later ones go into `newest`, whose size is limited. Of a replayed one, only the event's id is kept.
-    pub fn add(&mut self, letter: LetterSummary) {
-        let ingestor = ingestor_of(&letter.ingestor);
+    /// Adds a dead letter, unless it was replayed; they must come oldest first. Each Ingestor's first one is kept in
+    /// `oldest`. Later ones go into `newest`, whose size is limited.
+    pub(crate) fn add(&mut self, letter: LetterSummary) {
         if letter.replayed {
-            self.replayed.insert(letter.id.record);
-        } else if let Some((count, _)) = self.oldest.get_mut(&ingestor) {
-            *count += 1;
+            return;
+        }
+        let ingestor = ingestor_of(&letter.ingestor);
+        if let Entry::Vacant(first) = self.oldest.entry(ingestor.clone()) {
+            first.insert(letter);
+        } else {
             self.newest.entry(ingestor).or_default().push_back(letter);
             self.newest_count += 1;
             if self.newest_count > MAX_NEWEST {
                 self.evict_one();
             }
-        } else {
-            self.oldest.insert(ingestor, (1, letter));
         }
     }
 
@@ -130,38 +127,10 @@ impl DeadLetters {
 
     /// Returns the remembered dead letters that nobody has processed again, oldest first.
     #[must_use]
-    pub fn unreplayed(&self) -> Vec<LetterSummary> {
-        let mut all: Vec<_> = self.iter().cloned().collect();
+    pub(crate) fn unreplayed(&self) -> Vec<LetterSummary> {
+        let newest = self.newest.values().flatten();
+        let mut all: Vec<_> = self.oldest.values().chain(newest).cloned().collect();
         all.sort_by_key(|letter| letter.id);
         all
-    }
-
-    /// Returns how many of an Ingestor's dead letters nobody has processed again, and the oldest of them.
-    #[must_use]
-    pub fn count_and_oldest(&self, ingestor: &IngestorUid) -> Option<&(u64, LetterSummary)> {
-        self.oldest.get(ingestor)
-    }
-
-    /// Marks an event's row on the web page as "Not processed" if the event has a dead letter, even a replayed one.
-    /// The row was computed from the Ingestor's mapping, which can't know that the API server refused the Observation.
-    pub fn mark_row_if_failed(&self, row: &mut Row, record: RecordId) {
-        let dead_letter = self.iter().find(|dead| dead.id.record == record);
-        let (kind, detail) = match dead_letter {
-            Some(dead) => (Kind::Bad, dead.letter.message.clone()),
-            None if self.replayed.contains(&record) => {
-                (Kind::None, "at first, and then replayed".to_owned())
-            }
-            None => return,
-        };
-        // `kind` sets the row's colour (`Kind::None` is neutral). `word` is its label, and `rest` the text after that.
-        row.kind = kind;
-        row.word = "Not processed";
-        row.rest = detail;
-    }
-
-    /// Iterates over the remembered dead letters that nobody has replayed, in no particular order.
-    fn iter(&self) -> impl Iterator<Item = &LetterSummary> {
-        let oldest = self.oldest.values().map(|(_, letter)| letter);
-        oldest.chain(self.newest.values().flatten())
     }
 }

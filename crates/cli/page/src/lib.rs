@@ -7,17 +7,14 @@
 //!           └─▶ server, on admin ports ───▶ trial (Mapping), health (Objects), fleet
 //! ```
 //!
-//! `server` also lists events for scripts, with `letters`, `forwards` and `needs`. The page writes no object of the
-//! cluster.
+//! The page writes no object of the cluster.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 mod findings;
 pub mod fleet;
-pub mod forwards;
 mod health;
-pub mod letters;
-pub mod needs;
+mod letters;
 pub mod proxy;
 mod server;
 mod team;

@@ -9,15 +9,13 @@ use base::{
 };
 use bytes::Bytes;
 use decide::pipeline::Compiled;
-use history::rows::{Progress, event_row};
-use journal::{LetterSummary, OutcomeKind, Tally, facts::RefusedRequests};
-use ops::recent::{Kind, Recent, RecentEvent};
-use resources::health::{HealthReport, Level, ObjectProblem};
+use history::rows::{Progress, mapping_result};
+use journal::{LetterSummary, OutcomeKind};
+use ops::recent::{Recent, RecentEvent};
 use serde_json::{Value, json};
 
 use crate::{
     letters::{BATCH_SIZE, DeadLetterScan, DeadLetters},
-    needs::{IngestorHealth, Urgency, headline_and_problems, omissions},
     trial::{dry_run, mapping_text},
 };
 
@@ -52,12 +50,10 @@ fn keep(recent: &Recent, position: u64, event: &Event) {
     recent.keep(RecentEvent {
         ingestor: (&*event.ingestor.0).into(),
         record: Record { id, event },
-        client: None,
         has_payload,
         is_repeat: false,
         forward_queues: Vec::new(),
         request_id: None,
-        outcome: None,
     });
 }
 
@@ -118,22 +114,27 @@ fn recent_events_have_bounded_memory() {
 }
 
 #[test]
-fn a_row_says_what_became_of_the_event() {
+fn the_result_says_what_became_of_the_event() {
     let (mapping, events) = (mapping(), events());
-    let ended = |index: usize, end| {
-        let decision = mapping.decide(&events[index].1);
-        event_row(Progress::Ended(end), Some(&decision))
+    let result = |index: usize, progress, may_count| {
+        mapping_result(progress, Some(&mapping.decide(&events[index].1)), may_count)
     };
-    let made = ended(1, OutcomeKind::Observed);
-    assert_eq!((made.kind, &*made.rest), (Kind::Made, "high, po_1"));
-    assert_eq!(made.event, "payout");
-    let filtered = ended(2, OutcomeKind::Filtered);
-    assert_eq!((filtered.kind, &*filtered.rest), (Kind::None, "by live"));
+    let ended = |index, end| result(index, Progress::Ended(end), true);
+    assert_eq!(ended(1, OutcomeKind::Observed), "Observation: high, po_1");
+    assert_eq!(ended(2, OutcomeKind::Filtered), "Filtered: by live");
     let dead = ended(0, OutcomeKind::DeadLettered);
-    assert_eq!((dead.kind, dead.word), (Kind::Bad, "Not processed"));
-    assert!(dead.rest.contains("category"), "{}", dead.rest);
+    assert!(
+        dead.starts_with("Not processed: ") && dead.contains("category"),
+        "{dead}"
+    );
+    let inferred = |may_count| result(1, Progress::ResultExpired, may_count);
+    assert_eq!(inferred(false), "Observation: high, po_1");
+    assert_eq!(inferred(true), "Observation or duplicate: high, po_1");
     // Without a decision nobody knows the end.
-    assert_eq!(event_row(Progress::ResultExpired, None).word, "Processed");
+    assert_eq!(
+        mapping_result(Progress::ResultExpired, None, false),
+        "Processed"
+    );
 }
 
 fn letter(ingestor: &str, position: u64, replayed: bool) -> LetterSummary {
@@ -165,6 +166,7 @@ fn keeps_newest_and_quiet_letters() {
     for position in 40..2_000 {
         letters.add(letter("busy", position, false));
     }
+    letters.add(letter("quiet", 2_000, true));
     let positions: Vec<_> = letters
         .unreplayed()
         .iter()
@@ -173,10 +175,6 @@ fn keeps_newest_and_quiet_letters() {
     let first: Vec<_> = (0..=40).map(id).collect();
     assert_eq!(positions[..41], first);
     assert_eq!((positions.len(), positions.last()), (502, Some(&id(1_999))));
-    let (count, oldest) = letters
-        .count_and_oldest(&IngestorUid("busy".into()))
-        .unwrap();
-    assert_eq!((*count, oldest.id.record), (1_960, id(40)));
 }
 
 #[test]
@@ -208,83 +206,6 @@ fn slow_scan_continues_in_next_request() {
 }
 
 #[test]
-fn the_row_of_a_dead_letter_has_its_reason() {
-    let mut letters = DeadLetters::default();
-    letters.add(letter("a", 1, false));
-    letters.add(letter("a", 2, true));
-    let decision = mapping().decide(&events()[1].1);
-    let corrected = |position| {
-        // The rules make an Observation of the event, but the API server has refused it.
-        let mut row = event_row(Progress::ResultExpired, Some(&decision));
-        letters.mark_row_if_failed(&mut row, id(position));
-        (row.kind, row.word, row.rest)
-    };
-    let reason = "refused 1".to_owned();
-    assert_eq!(corrected(1), (Kind::Bad, "Not processed", reason));
-    let again = "at first, and then replayed".to_owned();
-    assert_eq!(corrected(2), (Kind::None, "Not processed", again));
-    assert_eq!(corrected(3).1, "Observation");
-}
-
-#[test]
-fn most_urgent_need_comes_first() {
-    let refused = RefusedRequests {
-        reason: "bad-signature".into(),
-        count: 318,
-        last_at: NOON,
-        client: "10.4.7.19".to_owned(),
-        request_id: String::new(),
-        detail: "its signature is wrong".to_owned(),
-        counters: Vec::new(),
-    };
-    let tally = |accepted| Tally {
-        backlog: 240,
-        last_accepted_at: accepted,
-        ..Tally::default()
-    };
-    let endpoints = [
-        IngestorHealth {
-            name: "demo/new".to_owned(),
-            refused: vec![refused.clone()],
-            ..IngestorHealth::default()
-        },
-        IngestorHealth {
-            name: "demo/slow".to_owned(),
-            tally: tally(None),
-            backlog_since: Some(Millis(NOON.0 - 20_000)),
-            blocked_reason: Some("the cluster has 500 Observations".to_owned()),
-            ..IngestorHealth::default()
-        },
-        IngestorHealth {
-            name: "security/falco".to_owned(),
-            tally: tally(Some(Millis(NOON.0 - 60_000))),
-            refused: vec![refused],
-            ..IngestorHealth::default()
-        },
-    ];
-    let (headline, lines) = headline_and_problems(&endpoints, None, NOON);
-    assert_eq!(
-        headline, "Nothing is urgent.",
-        "any stranger can cause refusals"
-    );
-    let [waits, refuses] = &lines[..] else {
-        panic!("{lines:?}")
-    };
-    assert_eq!(
-        (refuses.urgency, waits.urgency),
-        (Urgency::Refuses, Urgency::Waits)
-    );
-    assert_eq!(refuses.name, "security/falco");
-    assert_eq!(waits.name, "demo/slow");
-    let cause = "on disk: the cluster has 500 Observations";
-    assert!(waits.detail.ends_with(cause), "{waits:?}");
-    assert_eq!(
-        headline_and_problems(&[], Some(&HealthReport::default()), NOON).0,
-        "Nothing needs attention."
-    );
-}
-
-#[test]
 fn changed_mapping_shows_values_by_line() {
     let (mapping, events) = (mapping(), events());
     let clock = ManualClock::at(NOON);
@@ -307,36 +228,6 @@ fn changed_mapping_shows_values_by_line() {
     assert_eq!(severity.unwrap().text, "high");
     assert!(changed.has_observation, "{changed:?}");
     assert!(changed.observation.contains("dp_1"), "{changed:?}");
-}
-
-#[test]
-fn every_failing_object_is_named() {
-    let mut report = HealthReport::default();
-    let mut add = |level, name: &str| {
-        report.add(ObjectProblem {
-            level,
-            kind: "Destination".to_owned(),
-            name: name.to_owned(),
-            summary: "isn't ready",
-            reason: "ReceiverFails".to_owned(),
-            message: String::new(),
-        });
-        let (headline, lines) = headline_and_problems(&[], Some(&report), NOON);
-        (headline, lines.len(), omissions(Some(&report)))
-    };
-    assert_eq!(add(Level::Warning, "a/b").0, "Nothing is urgent.");
-    assert_eq!(
-        add(Level::Failure, "a/c").0,
-        "Destination a/c needs attention."
-    );
-    let many: Vec<_> = (0..101).map(|_| add(Level::Failure, "a/d")).collect();
-    let more = vec!["3 more objects have problems.".to_owned()];
-    assert_eq!(
-        many[100],
-        ("102 objects need attention.".to_owned(), 100, more)
-    );
-    let unread = headline_and_problems(&[], None, NOON);
-    assert_eq!(unread.0, "No known problems.");
 }
 
 #[test]

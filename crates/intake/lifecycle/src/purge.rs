@@ -176,11 +176,6 @@ impl JournalPurge {
 }
 
 impl Purging for JournalPurge {
-    fn is_overdue(&self) -> bool {
-        let (begun_at, now) = (self.wal.oldest_segment_begun_at(), self.purger.clock.now());
-        begun_at.is_some_and(|at| now.since(at) > self.purger.limit)
-    }
-
     fn poll(&self, request: PurgeRequest) -> PurgeAnswer {
         let newest = self.wal.newest_segment();
         let up_to = request.up_to.map_or(newest, |it| it.min(newest));

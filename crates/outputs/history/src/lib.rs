@@ -58,7 +58,6 @@ pub use decide::forward::records::annotate_packed;
 pub use self::{
     deliveries::Detail,
     event::{KeptEvent, annotate},
-    outcome::has_sent_all,
     routes::{Refusal, routes},
     search::{Found, SearchTurns},
     shared_limit::SharedLimit,

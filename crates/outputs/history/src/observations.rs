@@ -5,7 +5,7 @@ use futures::FutureExt as _;
 use crate::{
     Detail, History, KeptEvent,
     outcome::Evidence,
-    rows::{Progress, event_row, hedged},
+    rows::{Progress, mapping_result},
 };
 use api::{DecisionSpec, ingestor::Strategy};
 use base::{IngestorUid, Record, RecordId};
@@ -137,10 +137,6 @@ impl OwnRecord {
         if self.has_letter {
             return "Not processed: at first, and then replayed".to_owned();
         }
-        let row = hedged(event_row(self.progress, decision), self.progress, may_count);
-        if row.rest.is_empty() {
-            return row.word.to_owned();
-        }
-        format!("{}: {}", row.word, row.rest)
+        mapping_result(self.progress, decision, may_count)
     }
 }

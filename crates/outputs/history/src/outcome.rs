@@ -35,8 +35,7 @@ impl Evidence {
 
 /// Returns whether a forward queue has sent all events that have left it. It counts discarded ones as `filtered`, and
 /// moved ones as `deduplicated`.
-#[doc(hidden)]
-pub const fn has_sent_all(queue: &Tally) -> bool {
+pub(crate) const fn has_sent_all(queue: &Tally) -> bool {
     queue.observed > 0
         && queue.dead_lettered + queue.filtered + queue.deduplicated + queue.damaged == 0
 }

@@ -1,8 +1,7 @@
-//! Says what a mapping made of an event, for the page and for `history show`. It does no I/O.
+//! Says what a mapping made of an event, for `describe event` and the web UI. It does no I/O.
 
 use decide::pipeline::{Decision, Verdict};
 use journal::OutcomeKind;
-use ops::recent::{Kind, Row};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
@@ -10,16 +9,15 @@ pub enum Progress {
     Ended(OutcomeKind),
     /// The event was processed, but the journal doesn't keep the result any more.
     ResultExpired,
-    /// The request repeated a delivery that came before.
-    Repeated,
 }
 
-/// Creates the row that says what became of an event: a label, a detail and a colour (`Kind::None` is neutral).
+/// Says what became of an event, such as `Filtered: by live`.
 ///
 /// `decision` is the result of the Ingestor's mapping for the event. It is `None` if the payload wasn't kept, or if the
-/// mapping has changed since the event was accepted.
+/// mapping has changed since the event was accepted. `may_count` says that the mapping can count an event in an
+/// existing Observation.
 #[must_use]
-pub fn event_row(progress: Progress, decision: Option<&Decision>) -> Row {
+pub fn mapping_result(progress: Progress, decision: Option<&Decision>, may_count: bool) -> String {
     let (mut observations, mut failure, mut filter) = (Vec::new(), None, None);
     for item in decision.iter().flat_map(|decision| &decision.items) {
         match item {
@@ -34,46 +32,26 @@ pub fn event_row(progress: Progress, decision: Option<&Decision>) -> Row {
         Progress::ResultExpired if !observations.is_empty() => Some(OutcomeKind::Observed),
         Progress::ResultExpired if failure.is_some() => Some(OutcomeKind::DeadLettered),
         Progress::ResultExpired if filter.is_some() => Some(OutcomeKind::Filtered),
-        Progress::Pending | Progress::ResultExpired | Progress::Repeated => None,
+        Progress::Pending | Progress::ResultExpired => None,
     };
-    let (kind, label, detail) = match outcome {
-        None if progress == Progress::Pending => (Kind::Waits, "Waits", "for a core".into()),
-        None if progress == Progress::Repeated => (
-            Kind::None,
-            "Repeated",
-            "duplicate of an earlier delivery".into(),
-        ),
-        None => (Kind::None, "Processed", String::new()),
-        Some(OutcomeKind::Observed) => (Kind::Made, "Observation", summarize(&observations)),
+    let (label, detail) = match outcome {
+        None if progress == Progress::Pending => ("Waits", "for a core".to_owned()),
+        None => ("Processed", String::new()),
+        Some(OutcomeKind::Observed) if progress == Progress::ResultExpired && may_count => {
+            ("Observation or duplicate", summarize(&observations))
+        }
+        Some(OutcomeKind::Observed) => ("Observation", summarize(&observations)),
         Some(OutcomeKind::Filtered) => {
             let detail = filter.map(|filter| format!("by {filter}"));
-            (Kind::None, "Filtered", detail.unwrap_or_default())
+            ("Filtered", detail.unwrap_or_default())
         }
-        Some(OutcomeKind::Deduplicated) => {
-            let detail = "in an existing Observation";
-            (Kind::None, "Counted", detail.to_owned())
-        }
-        Some(OutcomeKind::DeadLettered) => {
-            (Kind::Bad, "Not processed", failure.unwrap_or_default())
-        }
+        Some(OutcomeKind::Deduplicated) => ("Counted", "in an existing Observation".to_owned()),
+        Some(OutcomeKind::DeadLettered) => ("Not processed", failure.unwrap_or_default()),
     };
-    let event_type = observations.first().map(|spec| spec.event_type.clone());
-    Row {
-        event: event_type.unwrap_or_default(),
-        kind,
-        word: label,
-        rest: detail,
+    if detail.is_empty() {
+        return label.to_owned();
     }
-}
-
-/// Takes back the claim that an event made an Observation, if that is only inferred and the mapping `may_count` it in
-/// an existing one.
-#[must_use]
-pub fn hedged(mut row: Row, progress: Progress, may_count: bool) -> Row {
-    if progress == Progress::ResultExpired && may_count && row.kind == Kind::Made {
-        row.word = "Observation or duplicate";
-    }
-    row
+    format!("{label}: {detail}")
 }
 
 /// Returns severity and resource of the first Observation of an event, and how many more it became.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use axum::extract::Request;
 use kube::runtime::watcher;
 
-use crate::{kube::trouble::LogThrottle, recent::Row};
+use crate::kube::trouble::LogThrottle;
 
 pub(crate) mod admin {
     pub use crate::admin::{DeferredRouter as Late, openapi_route as contract};
@@ -93,13 +93,6 @@ impl LogThrottle {
 impl crate::ready::Readiness {
     pub fn waiting(&self) -> Vec<(&'static str, String)> {
         self.failing_checks()
-    }
-}
-
-#[doc(hidden)]
-impl crate::recent::Recent {
-    pub fn show(&self, id: u64, row: Row, is_final: bool) {
-        self.cache_row(id, row, is_final);
     }
 }
 

@@ -130,7 +130,4 @@ pub trait OutsideCopies: Send + Sync + fmt::Debug {
 pub trait Purging: Send + Sync + fmt::Debug {
     /// Begins or continues a purge, and returns at once.
     fn poll(&self, request: PurgeRequest) -> PurgeAnswer;
-
-    /// Returns whether the journal has a file that is older than `--journal-purge-within`.
-    fn is_overdue(&self) -> bool;
 }

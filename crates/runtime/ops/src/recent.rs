@@ -5,21 +5,12 @@ mod mentions;
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
-    fmt,
-    net::IpAddr,
     sync::Arc,
-    task::Poll,
 };
 
-use base::{Event, IngestorUid, Millis, PackedEvent, QueueId, Record, RecordId, packed, unpacked};
+use base::{Event, IngestorUid, Millis, PackedEvent, QueueId, Record, packed, unpacked};
 use bytes::Bytes;
-use futures::{
-    FutureExt as _,
-    future::{BoxFuture, Shared},
-};
-use journal::{EventOutcome, port::Log};
 use parking_lot::Mutex;
-use serde::Serialize;
 
 pub use self::mentions::{ids_mention, mentions};
 
@@ -31,36 +22,12 @@ const MAX_PAYLOAD_BYTES: usize = 64 * 1_024;
 /// More copies would cost senders time. Each Ingestor's first event of a second is copied in any case.
 const MAX_COPIES_PER_SECOND: u32 = 200;
 
-/// One row on the admin port's web page: an event and its result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Row {
-    /// Event type, such as `github_push`. Empty while it isn't known.
-    pub event: String,
-    pub kind: Kind,
-    /// Result of the event in a word or two, such as `Filtered` or `Observation`.
-    pub word: &'static str,
-    /// Details of the result, such as the name of the filter that dropped the event; may be empty.
-    pub rest: String,
-}
-
-/// Kind of an event's result. It decides the colour of the row, and which filter of the page shows it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Kind {
-    Made,
-    None,
-    Bad,
-    Waits,
-}
-
 /// A recent event that is kept for the admin port's web page.
 #[derive(Debug)]
 pub struct RecentEvent {
     pub record: Record,
     /// `namespace/name` of the Ingestor.
     pub ingestor: Arc<str>,
-    /// Address of the client. `None`: another region has verified the request.
-    pub client: Option<IpAddr>,
     /// True if the payload was small enough to be kept.
     pub has_payload: bool,
     /// True if the sender had delivered the event before; `record` then has the position of the first delivery.
@@ -69,46 +36,14 @@ pub struct RecentEvent {
     pub forward_queues: Vec<QueueId>,
     /// The `X-Request-Id` of the gateway's answer. `None`: another region has answered.
     pub request_id: Option<Box<str>>,
-    pub outcome: Option<AwaitedOutcome>,
 }
 
-/// The outcome of an event, asked for as soon as it was stored: of an event without an idempotency key, the journal
-/// tells it only to those who wait already.
-#[derive(Clone)]
-pub struct AwaitedOutcome(Shared<BoxFuture<'static, Option<EventOutcome>>>);
-
-impl AwaitedOutcome {
-    #[must_use]
-    pub fn new(journal: Arc<dyn Log>, record: RecordId) -> Self {
-        let outcome = Self(async move { journal.ended(record).await }.boxed().shared());
-        // The first poll begins the wait.
-        drop(outcome.poll());
-        outcome
-    }
-
-    /// Returns the answer of [`Log::ended`], without waiting for it.
-    pub fn poll(&self) -> Poll<Option<EventOutcome>> {
-        self.0
-            .clone()
-            .now_or_never()
-            .map_or(Poll::Pending, Poll::Ready)
-    }
-}
-
-impl fmt::Debug for AwaitedOutcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("AwaitedOutcome")
-    }
-}
-
-/// A recent event, with its number and its row on the web page.
+/// A recent event, with its number.
 #[derive(Clone, Debug)]
 pub struct Entry {
     /// Number of the event among all recent ones. It rises with each event, also across restarts.
     pub id: u64,
     pub kept: Arc<RecentEvent>,
-    /// The event's row on the web page, and whether it is final. `None` until somebody has looked at the page.
-    pub row: Option<(Row, bool)>,
 }
 
 /// Newest accepted events of all Ingestors, in memory. With a limit of 0 bytes, nothing is kept.
@@ -201,34 +136,11 @@ impl Recent {
         matching.take(limit).cloned().collect()
     }
 
-    #[must_use]
-    pub fn get(&self, id: u64) -> Option<Entry> {
-        self.store.lock().entries.get(&id).cloned()
-    }
-
-    /// Returns the first delivery of an Ingestor's event by its record.
-    #[must_use]
-    pub fn find(&self, ingestor: &IngestorUid, record: RecordId) -> Option<Arc<RecentEvent>> {
-        let store = self.store.lock();
-        let ids = store.by_ingestor.get(ingestor)?.ids.iter();
-        let mut events = ids.filter_map(|id| Some(&store.entries.get(id)?.kept));
-        events
-            .find(|it| it.record.id == record && !it.is_repeat)
-            .cloned()
-    }
-
     #[doc(hidden)]
     pub fn forget(&self, ingestor: &IngestorUid) {
         let mut store = self.store.lock();
         while store.by_ingestor.contains_key(ingestor) {
             store.drop_oldest(ingestor);
-        }
-    }
-
-    /// Stores the row that the web page shows for an event. `is_final` says that the row can't change any more.
-    pub fn cache_row(&self, id: u64, row: Row, is_final: bool) {
-        if let Some(entry) = self.store.lock().entries.get_mut(&id) {
-            entry.row = Some((row, is_final));
         }
     }
 }
@@ -276,7 +188,6 @@ impl EventStore {
         let entry = Entry {
             id: self.last_id,
             kept: Arc::new(recent),
-            row: None,
         };
         self.entries.insert(self.last_id, entry);
     }

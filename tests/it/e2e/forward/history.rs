@@ -70,21 +70,6 @@ impl Shop {
         let paths = entries.map(|entry| entry.path());
         paths.filter(|path| path.extension().is_none()).collect()
     }
-
-    async fn page(&self, path: &str, body: Option<Value>) -> Value {
-        let token = fs::read_to_string(self.data().join(PAGE_FILE)).unwrap();
-        let request = Request::builder()
-            .method(if body.is_some() { "POST" } else { "GET" })
-            .uri(format!("{}{path}", self.dev.ready.admin))
-            .header("authorization", format!("Bearer {}", token.trim()))
-            .header("content-type", "application/json");
-        let body = Full::from(body.map(|it| it.to_string()).unwrap_or_default());
-        Sender::new()
-            .send(request.body(body).unwrap())
-            .await
-            .unwrap()
-            .json()
-    }
 }
 
 fn json_lines(text: &str) -> Vec<Value> {
@@ -406,13 +391,14 @@ async fn the_page_has_true_outcomes_answers_and_finds_payloads() {
     }))
     .await;
     let mut request_ids = Vec::new();
-    for body in [
-        r#"{"paid":false}"#,
-        r#"{"paid":false,"customer":"cus_1"}"#,
-        r#"{"paid":true}"#,
+    // The journal remembers how an event has ended only under its key.
+    for (key, body) in [
+        ("first", r#"{"paid":false}"#),
+        ("second", r#"{"paid":false,"customer":"cus_1"}"#),
+        ("third", r#"{"paid":true}"#),
     ] {
         request_ids.push(
-            shop.post("", &[], body)
+            shop.post("", &[("idempotency-key", key)], body)
                 .await
                 .header("x-request-id")
                 .unwrap()
@@ -425,43 +411,27 @@ async fn the_page_has_true_outcomes_answers_and_finds_payloads() {
         it.counters.filter(|it| it.observed + it.deduplicated == 3)
     })
     .await;
-    let words = |rows: &Value| {
-        rows.as_array()
-            .unwrap()
-            .iter()
-            .map(|row| row["word"].clone())
-            .collect::<Vec<_>>()
-    };
-    let recent = shop.page("/page/events?search=CUS_1", None).await;
-    assert_eq!(words(&recent["rows"]), ["Waits", "Counted", "Observation"]);
-    assert_eq!(
-        (&recent["found"], &recent["histories"]),
-        (
-            &json!([recent["rows"][1]["id"]]),
-            &json!(["demo/github", "shop/hook"])
-        )
-    );
-    let by_request = shop
-        .page(&format!("/page/events?search={}", request_ids[0]), None)
-        .await;
-    assert_eq!(by_request["found"], json!([recent["rows"][2]["id"]]));
+    let listed = shop.on_page(json!({})).await;
+    let outcomes = listed
+        .iter()
+        .map(|it| &delivery_to(it, "billing")["outcome"]);
+    assert_eq!(Vec::from_iter(outcomes), ["waiting", "skipped", "skipped"]);
+    for (term, index) in [("CUS_1", 1), (request_ids[0].as_str(), 2)] {
+        let events = shop.on_page(json!({ "contains": term })).await;
+        let ids = Vec::from_iter(events.iter().map(|it| &it["id"]));
+        assert_eq!(ids, [&listed[index]["id"]], "{term}");
+    }
 
-    let kept = shop
-        .page(
-            "/page/history",
-            Some(json!({ "selection": { "ingestor": "shop/hook" } })),
-        )
-        .await;
-    assert_eq!(words(&kept["rows"]), words(&recent["rows"]));
-    let one = json!({ "ingestor": "shop/hook", "ids": [kept["rows"][0]["id"]] });
-    let details = shop.page("/page/history/event", Some(one)).await["details"].take();
-    assert_eq!(
-        (&details["deliveries"][0]["word"], &details["targets"]),
-        (&json!("Waits"), &json!(["billing", "observations"]))
-    );
-    assert_contains(
-        text(&details["deliveries"][0], "answer"),
-        "500 Internal Server Error",
-    );
-    assert_eq!(details["historyId"], kept["rows"][0]["id"]);
+    let opened = async |index: usize| {
+        let selection = json!({ "ids": [listed[index]["id"]] });
+        shop.on_page(selection).await.remove(0)
+    };
+    for (index, result) in [(1, "Counted: "), (2, "Observation: ")] {
+        let event = opened(index).await;
+        assert_contains(text(delivery_to(&event, "observations"), "result"), result);
+    }
+    eventually("the page has the service's answer", async || {
+        delivery_to(&opened(0).await, "billing")["attempts"][0]["status"] == 500
+    })
+    .await;
 }

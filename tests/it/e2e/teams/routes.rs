@@ -198,7 +198,7 @@ pub(super) async fn no_other_port_or_route_is_open(world: &World) {
         "/events",
         "/metrics",
         "/tallies",
-        "/page/events",
+        "/page/objects",
         "/history/search",
     ] {
         assert_refused(

@@ -9,7 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base::Record;
-use history::{KeptEvent, Refusal};
+use history::{KeptEvent, OFF_MESSAGE, Refusal};
 use ops::{
     admin::{history::Selection, token::PAGE_FILE, wire::LetterName},
     audit::Access,
@@ -120,7 +120,9 @@ impl PageServer {
             ids,
             ..Selection::default()
         };
-        let found = self.search(&selection, None, None).await?;
+        let history = self.history.as_ref();
+        let history = history.ok_or_else(|| Refusal::NotFound(OFF_MESSAGE.to_owned()))?;
+        let found = history.search(&selection, None, None).await?;
         let with_id = |KeptEvent { id, event, .. }| (id.to_string(), Record { id, event });
         Ok(found.events.into_iter().map(with_id).collect())
     }

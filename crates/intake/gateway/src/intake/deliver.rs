@@ -158,7 +158,6 @@ impl OpenJournal {
         let id = Arc::clone(&event.event_id);
         let mut preview = self.preview(&event, &route.endpoint.title);
         if let Some(preview) = &mut preview {
-            preview.client = verified.client;
             preview.request_id = verified.request_id.map(Box::from);
         }
         let open_write = self.begin_write(submission);

@@ -1,10 +1,10 @@
 //! Shows stored events to those who watch an Ingestor: `zen-fabric listen`, and the web UI's recent events.
 
-use std::{net::IpAddr, sync::Arc};
+use std::sync::Arc;
 
 use crate::journals::OpenJournal;
 use base::{Event, PackedEvent, QueueId, Record, RecordId, unpacked};
-use ops::recent::{AwaitedOutcome, RecentEvent};
+use ops::recent::RecentEvent;
 
 /// Copies of an event, which wait until the journal has it.
 pub(super) struct Preview {
@@ -12,7 +12,6 @@ pub(super) struct Preview {
     /// The flag is false if the body was too large, and is left out.
     for_web_ui: Option<(Event, bool)>,
     ingestor_name: Arc<str>,
-    pub(super) client: Option<IpAddr>,
     pub(super) request_id: Option<Box<str>>,
 }
 
@@ -30,7 +29,6 @@ impl OpenJournal {
                 for_listeners: is_tapped.then(|| unpacked(event)),
                 for_web_ui: recent,
                 ingestor_name: Arc::clone(ingestor_name),
-                client: None,
                 request_id: None,
             })
         })
@@ -51,12 +49,10 @@ impl OpenJournal {
             self.recent.keep(RecentEvent {
                 record: Record { id, event },
                 ingestor: preview.ingestor_name,
-                client: preview.client,
                 has_payload,
                 is_repeat,
                 forward_queues,
                 request_id: preview.request_id,
-                outcome: (!is_repeat).then(|| AwaitedOutcome::new(Arc::clone(&self.log), id)),
             });
         }
     }

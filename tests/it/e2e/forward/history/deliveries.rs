@@ -255,14 +255,10 @@ async fn an_event_stays_failed_when_its_dead_letter_has_expired() {
     .await;
     assert_eq!(shop.listed("--outcome failed").await.len(), 2);
     let failed = shop.until_outcome("poison", "billing", "failed").await;
-    let selection = json!({ "ingestor": "shop/hook", "ids": [failed["id"]] });
-    let on_page = shop.page("/page/history/event", Some(selection)).await;
-    let delivery = &on_page["details"]["deliveries"][0];
-    assert_eq!(delivery["word"], "Failed");
-    assert_contains(
-        delivery["attempts"][0].as_str().unwrap(),
-        " ms: out of\norder",
-    );
+    let on_page = shop.on_page(json!({ "ids": [failed["id"]] })).await;
+    let delivery = delivery_to(&on_page[0], "billing");
+    assert_eq!(delivery["outcome"], "failed");
+    assert_contains(text(&delivery["attempts"][0], "answer"), "out of\norder");
 }
 
 #[tokio::test]
