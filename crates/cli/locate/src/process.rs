@@ -28,7 +28,7 @@ use ops::admin::{
     token::FileError,
     wire::{
         BatchReplay, BatchReplayed, Detail, Discard, Discarded, Page, Problem, Replay, Replayed,
-        ReplayedOne, Skip, Skipped, Tallies,
+        ReplayedOne, Tallies,
     },
 };
 use ops::{
@@ -245,10 +245,6 @@ impl Client {
 
     pub async fn discard(&self, request: &Discard) -> Result<Discarded, Error> {
         self.post("/events/discard", request).await
-    }
-
-    pub async fn skip(&self, request: &Skip) -> Result<Skipped, Error> {
-        self.post("/events/skip", request).await
     }
 
     pub async fn search_history(&self, request: &SearchRequest) -> Result<SearchAnswer, Error> {

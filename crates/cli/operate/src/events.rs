@@ -2,7 +2,6 @@
 
 mod discard;
 mod replay;
-mod skip;
 
 use super::{
     gateways::{GatewayFlags, answer_of},
@@ -63,13 +62,9 @@ enum Command {
         id: LetterName,
     },
     /// Process dead letters again under the current spec of their Ingestor, or send them to their Destination again
-    #[command(alias = "resend")]
     Replay(replay::Args),
     /// Delete the events that wait for a Destination, and its dead letters
     Discard(discard::Args),
-    /// Make a dead letter of an ordered event that holds up the later ones of its key
-    #[command(hide = true)]
-    Skip(skip::Args),
 }
 
 impl Args {
@@ -108,14 +103,13 @@ pub async fn run(
     let (levels, destination) = match &args.command {
         Command::List { destination, .. } => (Levels::LISTING, destination.as_ref()),
         Command::Show { .. } => (Levels::exactly(Level::Payloads), None),
-        Command::Discard(_) | Command::Skip(_) if gateways.team().is_some() => {
+        Command::Discard(_) if gateways.team().is_some() => {
             return Err(Failure::usage(
-                "only administrators may discard events or skip them: ask one to run this with --all-gateways instead of --namespace, or use `zen-fabric cancel`",
+                "only administrators may discard events: ask one to run this with --all-gateways instead of --namespace, or use `zen-fabric cancel`",
             ));
         }
         Command::Replay(replay) => (Levels::exactly(Level::Resend), replay.destination.as_ref()),
         Command::Discard(discard) => (Levels::exactly(Level::Resend), Some(&discard.destination)),
-        Command::Skip(skip) => (Levels::exactly(Level::Resend), Some(&skip.destination)),
     };
     let destination = destination.map(|text| gateways.qualified("--destination", text));
     let destination = destination.transpose()?;
@@ -168,7 +162,6 @@ pub async fn run(
         Command::Discard(discard) => {
             exit = discard::run(discard, &clients, format, streams).await?;
         }
-        Command::Skip(skip) => exit = skip::run(skip, &clients, format, streams).await?,
     }
     Ok(exit)
 }

@@ -45,13 +45,10 @@ pub struct Args {
 #[derive(clap::Subcommand, Debug)]
 enum Command {
     /// List the kept requests of an Ingestor with the outcome of each delivery, newest first
-    #[command(hide = true)]
     List(ListArgs),
     /// Show one request with its headers, its body, and the attempts to deliver it
-    #[command(hide = true)]
     Show(ShowArgs),
     /// Send requests again, oldest first: to one Destination, or to the Ingestor's Observations
-    #[command(alias = "replay")]
     Resend(ResendArgs),
     /// Erase now what gateways still have of removed Ingestors, or of a removed keepFor
     Erase {

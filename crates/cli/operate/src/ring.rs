@@ -33,7 +33,7 @@ pub struct Args {
     namespace: Option<String>,
     /// Name of the fleet and of its `ShardMap`, and prefix of its Leases [default: zen-fabric] [env:
     /// `ZEN_FABRIC_FLEET`]
-    #[arg(long, alias = "name", global = true, value_name = "NAME")]
+    #[arg(long, global = true, value_name = "NAME")]
     fleet: Option<String>,
     /// Read the `ShardMap` from this file instead of a cluster, as `kubectl get shardmap -o yaml` writes it; the
     /// file lacks the cores' versions and the Ingestor counts

@@ -23,7 +23,7 @@ pub struct ListRequest {
     /// [`ListAnswer::next`] of the previous answer.
     pub cursor: Option<String>,
     pub payloads: bool,
-    /// Asks for so many dead letters at a time, those of the newest events first. Gateways before 0.5.0 refuse it.
+    /// Asks for so many dead letters at a time, those of the newest events first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<usize>,
 }
@@ -57,7 +57,7 @@ pub struct ListAnswer {
 #[serde(default, deny_unknown_fields)]
 pub struct ChangeRequest {
     pub ids: Vec<String>,
-    /// Name of the Destination that gets retried dead letters in place of their own. Older gateways refuse it.
+    /// Name of the Destination that gets retried dead letters in place of their own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
     /// Sends withheld copies without asking `when`.

@@ -208,7 +208,7 @@ async fn discard_can_keep_the_waiting_events() {
     let refused = service.first_refused().await;
     shop.post("", &[], "[1]").await;
     let id = refused["webhook-id"].to_str().unwrap();
-    shop.events(&format!("skip --destination shop/billing {id}"))
+    shop.zen(&format!("cancel -n shop --destination billing {id}"))
         .await
         .ok();
 

@@ -194,7 +194,6 @@ async fn wrong_input_and_the_page_token_are_refused() {
     for (path, status) in [
         ("/v1/namespaces/demo/ingestors/github/live", 403),
         ("/events/discard", 401),
-        ("/events/skip", 401),
         ("/history/erase", 401),
     ] {
         let request = Request::post(format!("{admin}{path}"));

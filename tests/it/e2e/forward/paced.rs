@@ -71,24 +71,21 @@ async fn a_failing_event_holds_up_only_its_key_also_over_a_kill() {
 }
 
 #[tokio::test]
-async fn the_status_names_the_event_that_blocks_a_key_and_skip_gives_it_up() {
+async fn the_status_names_the_event_that_blocks_a_key_and_cancel_gives_it_up() {
     let service = Service::start(Some("poison"));
     let shop = Shop::ordered_by_customer(1, &service).await;
     shop.post_with_poison().await;
     let refused = service.first_refused().await;
     let command = format!(
-        "skip --destination shop/billing {}",
+        "cancel -n shop --destination billing {}",
         refused["webhook-id"].to_str().unwrap()
     );
-    let advice = command.replace("skip --destination shop/", "cancel -n shop --destination ");
-    let names_it = |it: &ForwardStatus| it.message.as_ref().is_some_and(|it| it.contains(&advice));
+    let names_it = |it: &ForwardStatus| it.message.as_ref().is_some_and(|it| it.contains(&command));
     shop.until_entry("billing", names_it).await;
-    shop.events("skip --destination shop/billing other")
+    shop.zen("cancel -n shop --destination billing other")
         .await
-        .complains(1, "isn't one of those that wait");
-    shop.events(&command)
-        .await
-        .prints(0, "it is now a dead letter of shop/billing");
+        .complains(1, "found no event other");
+    shop.zen(&command).await.prints(0, "cancelled for billing");
     shop.until_entry("billing", |it| it.sent == 7 && it.dead_lettered == 1)
         .await;
     assert_eq!(service.numbers_of("ann"), [1, 3, 4]);
@@ -166,7 +163,7 @@ async fn order_outlasts_a_prune_and_a_restart() {
 }
 
 #[tokio::test]
-async fn skip_finds_an_event_behind_megabytes_of_another_key() {
+async fn cancel_finds_an_event_behind_megabytes_of_another_key() {
     let service = Service::start(Some(""));
     let shop = Shop::ordered_by_customer(1, &service).await;
     for n in 0..5 {
@@ -180,7 +177,7 @@ async fn skip_finds_an_event_behind_megabytes_of_another_key() {
     })
     .await;
     let id = refused["webhook-id"].to_str().unwrap();
-    shop.events(&format!("skip --destination shop/billing {id}"))
+    shop.zen(&format!("cancel -n shop --destination billing {id}"))
         .await
         .ok();
     shop.until_entry("billing", |it| (it.dead_lettered, it.backlog) == (1, 5))

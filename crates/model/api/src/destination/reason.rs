@@ -84,7 +84,7 @@ with_names! {
         WaitingForTurn,
         /// Ordered events have waited for a minute for a gateway that doesn't answer.
         WaitingForGateway,
-        /// A dead letter: `zen-fabric cancel` or `events skip` has given the event up.
+        /// A dead letter: `zen-fabric cancel` has given the event up.
         Skipped,
         /// Some events wait in a gateway that doesn't answer. The other gateways send theirs.
         GatewayMissing,

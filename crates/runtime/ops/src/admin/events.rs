@@ -3,7 +3,6 @@
 mod discard;
 mod replay;
 mod scoped;
-mod skip;
 mod withheld;
 
 use std::{collections::BTreeMap, str::FromStr as _, sync::Arc, time::Duration};
@@ -58,12 +57,11 @@ pub struct Events {
 }
 
 /// Returns the admin port's routes for event counts and dead letters. All of them need `token`. Its alternative, the
-/// web page's token, doesn't open those that give events up.
+/// web page's token, doesn't open the one that discards events.
 pub fn routes(events: Events, token: Token) -> Router {
     let admin_only = middleware::from_fn_with_state(token.without_alternative(), token::guard);
-    let giving_up = Router::new()
+    let discarding = Router::new()
         .route("/events/discard", post(discard::discard))
-        .route("/events/skip", post(skip::skip))
         .layer(admin_only);
     Router::new()
         .route("/tallies", get(event_counts))
@@ -72,7 +70,7 @@ pub fn routes(events: Events, token: Token) -> Router {
         .route("/events/{log}/{position}/{index}/replay", post(replay::one))
         .route("/events/replay", post(replay::many))
         .layer(middleware::from_fn_with_state(token, token::guard))
-        .merge(giving_up)
+        .merge(discarding)
         .with_state(events)
 }
 

@@ -36,10 +36,10 @@ pub struct Selection {
     pub contains: Option<String>,
     /// Ids as `log/position`. Those of other gateways choose nothing. Empty: any.
     pub ids: Vec<String>,
-    /// Outcome of any delivery; in a resend, of that to its target. Older gateways refuse the field.
+    /// Outcome of any delivery; in a resend, of that to its target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
-    /// The sender's name for the kind of event. Gateways before 0.5.0 refuse this field and the next two.
+    /// The sender's name for the kind of event.
     #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
     pub event_type: Option<String>,
     /// Name of a Destination at which the event has a delivery. `outcome` is then that one's.
@@ -48,7 +48,7 @@ pub struct Selection {
     /// Whole ids, of which the event has one: the sender's, the request's, or a `webhook-id`. Empty: any.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub any_id: Vec<String>,
-    /// Types with commas between them, in which `*` stands for any text. It replaces `type`. Gateways up to 0.5.0 refuse it.
+    /// Types with commas between them, in which `*` stands for any text. It replaces `type`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub types: Option<String>,
 }
@@ -83,7 +83,7 @@ pub struct ResendRequest {
     /// Name of the run, from which the events get new ids. Absent: they keep their first ones.
     pub run: Option<String>,
     pub dry_run: bool,
-    /// `namespace/name` of the only subscriber that gets the events, as far as it lacks them. Older gateways refuse it.
+    /// `namespace/name` of the only subscriber that gets the events, as far as it lacks them.
     #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscriber: Option<String>,

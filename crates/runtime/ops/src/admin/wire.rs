@@ -171,37 +171,9 @@ pub struct Discard {
     /// [`Discarded::up_to`] of an earlier answer. Absent: nothing is deleted, and the answer says what would be.
     #[serde(default)]
     pub up_to: Option<u64>,
-    /// Keeps the waiting events. Releases before 0.3.0 refuse a request that has this field.
+    /// Keeps the waiting events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub dead_letters_only: bool,
-}
-
-/// Body of a request to make a dead letter of an event that waits for a Destination.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[non_exhaustive]
-pub struct Skip {
-    /// The Destination's `namespace/name`.
-    pub destination: String,
-    /// The event's header `webhook-id`.
-    pub webhook_id: String,
-    /// [`Skipped::continue_from`] of the last answer. Absent: the search begins with the oldest event.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub from: Option<u64>,
-}
-
-/// Answer to a [`Skip`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-#[non_exhaustive]
-pub struct Skipped {
-    /// True if the event waited in this gateway, and is now a dead letter.
-    pub is_skipped: bool,
-    /// True if the search has ended before the newest events.
-    pub has_unread_events: bool,
-    /// Position of the oldest of those. Releases before 0.3.0 can't continue a search.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub continue_from: Option<u64>,
 }
 
 /// Answer to a [`Discard`].
@@ -212,7 +184,7 @@ pub struct Discarded {
     pub events: u64,
     /// Number of dead letters that nobody had replayed.
     pub dead_letters: u64,
-    /// Number of the other dead letters. Older gateways don't count them.
+    /// Number of the other dead letters.
     #[serde(default)]
     pub replayed_dead_letters: u64,
     /// Position in the journal of the newest event that is meant. Events that come later stay. With

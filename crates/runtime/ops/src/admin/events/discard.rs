@@ -21,7 +21,7 @@ use journal::{SubscriptionError, forward::ForwardQueues};
 const PARALLEL_QUEUES: usize = 32;
 
 /// Returns the namespace and the name in a request's `destination`.
-pub(super) fn split_destination(destination: &str) -> Result<(&str, &str), ErrorResponse> {
+fn split_destination(destination: &str) -> Result<(&str, &str), ErrorResponse> {
     let parts = destination.split_once('/');
     parts
         .filter(|(_, name)| *name != HISTORY_QUEUE)
@@ -33,7 +33,7 @@ pub(super) fn split_destination(destination: &str) -> Result<(&str, &str), Error
 
 impl Events {
     /// Returns whether a queue has events for the Destination with this namespace and name.
-    pub(super) fn is_queue_of(&self, queue: &QueueId, (namespace, name): (&str, &str)) -> bool {
+    fn is_queue_of(&self, queue: &QueueId, (namespace, name): (&str, &str)) -> bool {
         queue
             .split_forward_queue()
             .is_some_and(|(_, other)| other == name)
