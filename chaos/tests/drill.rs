@@ -165,11 +165,15 @@ async fn drills(scratch: &Path) -> Result<()> {
         assert_eq!(report[part]["accepted"].as_u64(), sent, "{part}");
     }
     assert_eq!(leftovers(&bed.system).await?, Vec::<Value>::new());
-    check_earlier_role(&bed, &mut fleet, &account).await
+    check_role_without_forwarding(&bed, &mut fleet, &account).await
 }
 
 /// Checks that a drill whose role has no rights for forwarding measures the rest, and leaves nothing.
-async fn check_earlier_role(bed: &Bed, fleet: &mut Fleet, account: &Identity) -> Result<()> {
+async fn check_role_without_forwarding(
+    bed: &Bed,
+    fleet: &mut Fleet,
+    account: &Identity,
+) -> Result<()> {
     let role = bed.system.get(ROLES, "zen-fabric-drill").await?;
     let mut rules = role.expect("the drill has a role")["rules"].take();
     rules.as_array_mut().expect("it has rules").retain(|rule| {

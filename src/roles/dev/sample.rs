@@ -168,17 +168,9 @@ async fn create_sample(client: &Client, receiver: SocketAddr) -> Result<Option<S
     point_destination_at(&destinations, &secrets, &format!("http://{receiver}/")).await?;
     point_service_at(&destinations, &service_url(receiver)).await?;
     let stored = ingestors.get_opt(INGESTOR_NAME).await;
-    let Some(stored) = stored.map_err(sample_error("read the Ingestor", INGESTOR_NAME))? else {
+    let stored = stored.map_err(sample_error("read the Ingestor", INGESTOR_NAME))?;
+    if stored.is_none() {
         return Ok(None);
-    };
-    let sample = new_ingestor()?;
-    if is_unchanged_older_sample(&stored, &sample) {
-        let annotations = json!({ LAST_APPLIED: last_applied()? });
-        let patch = json!({ "metadata": { "annotations": annotations }, "spec": sample.spec });
-        ingestors
-            .patch(INGESTOR_NAME, &PatchParams::default(), &Patch::Merge(patch))
-            .await
-            .map_err(sample_error("bring up to date the Ingestor", INGESTOR_NAME))?;
     }
     let secret = secrets.get_opt(SECRET_NAME).await;
     let secret = secret.map_err(sample_error("read the Secret", SECRET_NAME))?;
@@ -307,19 +299,6 @@ fn last_applied() -> Result<String, Error> {
 fn parse_yaml<T: DeserializeOwned>(file: &str) -> Result<T, Error> {
     let json = serde_saphyr::from_str(file).map_err(|error| Error::Malformed(error.to_string()))?;
     serde_json::from_value(json).map_err(|error| Error::Malformed(error.to_string()))
-}
-
-/// Returns whether an earlier build has created the sample Ingestor `stored`, and no user has changed it since.
-/// Earlier builds didn't set the annotation of `kubectl apply`, and left the endpoint's media type and maximum size
-/// at their defaults.
-fn is_unchanged_older_sample(stored: &Ingestor, sample: &Ingestor) -> bool {
-    let mut earlier = sample.spec.clone();
-    earlier.output.keep_for = None;
-    if let Some(webhook) = &mut earlier.source.webhook {
-        webhook.content_types = vec!["application/json".to_owned()];
-        webhook.max_body_bytes = 1_048_576;
-    }
-    !stored.annotations().contains_key(LAST_APPLIED) && stored.spec == earlier
 }
 
 /// Builds the sample's Secret with 160 random bits in hex. An annotation has their digest, to detect later changes.

@@ -369,12 +369,11 @@ impl Drill<'_> {
         let rate = self.args.rate;
         writeln!(streams.err, "sending {rate} events a second to {uri}")?;
         let mut traffic = Traffic::new(self.http.clone(), uri, self.secret.clone(), &self.run_id);
-        traffic.send_first_events().await?;
+        traffic.send_until_accepted().await?;
         if !self.args.no_forward {
             Box::pin(self.start_forwarding(&mut traffic, fixtures)).await?;
         }
         traffic.warm_up(fixtures, rate).await?;
-        receipts::stop_at_older_gateway(&mut traffic, fixtures).await?;
         let args = self.args;
         let is_loss = matches!(
             args.kind,

@@ -15,7 +15,7 @@ use super::{
     new_run_id, new_secret,
     traffic::event_request,
 };
-use api::drill::{HEADER, NAME};
+use api::drill::NAME;
 use base::time::{Clock as _, SystemClock};
 use command::{Failure, Streams, output::printable};
 use delivery::sign::GITHUB_DELIVERY;
@@ -34,9 +34,6 @@ const RESEND_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Longest wait until a gateway serves the new endpoint. It reads the Secret within 2 s.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Number of the event that asks a gateway for `zen-drill`. Forwarded events count from 1.
-const GREETING: usize = 0;
 
 /// The way to one gateway.
 enum Gateway {
@@ -59,7 +56,7 @@ struct Probe<'a> {
     fixture: &'a Fixture,
 }
 
-/// Returns a finding for each gateway. An older gateway or a running drill gets a note instead.
+/// Returns a finding for each gateway. While a drill runs, there is a note instead.
 pub(crate) async fn check_forwarding(
     fleet: &FleetClient,
     runs_in_cluster: bool,
@@ -92,20 +89,6 @@ pub(crate) async fn check_forwarding(
     }))
 }
 
-/// Returns whether a gateway of another region answers without `zen-drill`. The `fixture` there must be served.
-pub(super) async fn has_older_gateway(
-    fleet: &FleetClient,
-    fixture: &Fixture,
-) -> Result<bool, Failure> {
-    let client = PodClient {
-        fleet,
-        runs_in_cluster: false,
-    };
-    let endpoint = fixture.await_served(NAME).await?;
-    let (_, older) = Probe { client, fixture }.greet_gateways(endpoint).await?;
-    Ok(!older.is_empty())
-}
-
 /// Prints a note, and returns a finding that says the same to those who read only the JSON.
 fn not_checked(why: &str, streams: &mut Streams<'_>) -> Result<Finding, Failure> {
     let text = format!("forwarding wasn't checked, because {why}");
@@ -128,15 +111,7 @@ impl Probe<'_> {
 
     async fn measure(&self, streams: &mut Streams<'_>) -> Result<Vec<Finding>, Failure> {
         let endpoint = self.fixture.open_endpoint().await?;
-        let (gateways, older) = self.greet_gateways(endpoint).await?;
-        let mut findings = Vec::new();
-        for gateway in older {
-            let why = format!("{} runs an earlier release", gateway.name());
-            findings.push(not_checked(&why, streams)?);
-        }
-        if gateways.is_empty() {
-            return Ok(findings);
-        }
+        let gateways = self.gateways(endpoint).await?;
         self.fixture.create_sink().await?;
         let ordered = false;
         self.fixture.start_forwarding(ordered).await?;
@@ -152,43 +127,24 @@ impl Probe<'_> {
                 ),
             )
         };
-        findings.extend(gateways.iter().zip(GREETING + 1..).map(judge));
-        Ok(findings)
+        Ok(gateways.iter().zip(0..).map(judge).collect())
     }
 
-    /// Returns the gateways that answer with `zen-drill`, and the older ones, which couldn't deliver their event.
-    async fn greet_gateways(
-        &self,
-        endpoint: String,
-    ) -> Result<(Vec<Gateway>, Vec<Gateway>), Failure> {
+    async fn gateways(&self, endpoint: String) -> Result<Vec<Gateway>, Failure> {
         let pods = GatewayPod::list(self.client.fleet).await?;
-        let mut all: Vec<_> = pods.into_iter().map(Gateway::Pod).collect();
-        if all.is_empty() {
-            all.push(Gateway::Endpoint(endpoint));
+        if pods.is_empty() {
+            return Ok(vec![Gateway::Endpoint(endpoint)]);
         }
-        let (mut with_sink, mut older) = (Vec::new(), Vec::new());
-        for gateway in all {
-            let answer = self.send_until_accepted(&gateway, GREETING).await?;
-            if answer.headers().contains_key(HEADER) {
-                with_sink.push(gateway);
-            } else {
-                older.push(gateway);
-            }
-        }
-        Ok((with_sink, older))
+        Ok(pods.into_iter().map(Gateway::Pod).collect())
     }
 
-    async fn send_until_accepted(
-        &self,
-        gateway: &Gateway,
-        number: usize,
-    ) -> Result<Response<Bytes>, Failure> {
+    async fn send_until_accepted(&self, gateway: &Gateway, number: usize) -> Result<(), Failure> {
         let deadline = SystemClock.instant() + ACCEPT_TIMEOUT;
         loop {
             let answer = self.send(gateway, number).await?;
             let status = answer.status();
             if status.is_success() {
-                return Ok(answer);
+                return Ok(());
             }
             let may_pass = matches!(
                 status,
@@ -224,7 +180,7 @@ impl Probe<'_> {
         let (deadline, mut arrived) = (send_at + RECEIPT_TIMEOUT, BTreeSet::new());
         while arrived.len() < gateways.len() && SystemClock.instant() < deadline {
             if SystemClock.instant() >= send_at {
-                let numbered = gateways.iter().zip(GREETING + 1..);
+                let numbered = gateways.iter().zip(0..);
                 let missing = numbered.filter(|(_, number)| !arrived.contains(number));
                 try_join_all(missing.map(|(to, number)| self.send_until_accepted(to, number)))
                     .await?;

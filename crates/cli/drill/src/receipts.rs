@@ -9,17 +9,13 @@ use super::{
     fixture::{self, Fixture},
     forwarding::Forwarding,
     gateway_pod::GatewayPod,
-    probe,
     traffic::Traffic,
 };
 use command::{Failure, cluster};
-use locate::fleet::FleetClient;
 use operate::check::Finding;
 
 /// Each look lists all receipts.
 const LIST_INTERVAL: Duration = Duration::from_secs(2);
-
-const OLDER_GATEWAY: &str = "an answer lacks the header zen-drill, so a gateway runs an earlier release, or a proxy removes it";
 
 impl Drill<'_> {
     /// Connects the Ingestor to the sink in each cluster. No event may be under way: regions would report it as drifted.
@@ -28,7 +24,10 @@ impl Drill<'_> {
         traffic: &mut Traffic,
         fixtures: &[Fixture],
     ) -> Result<(), Failure> {
-        if let Some(why) = self.obstacle(traffic, fixtures).await {
+        if let Some(home) = fixtures.first()
+            && self.may_gateways_read_destination(&home.namespace).await == Some(false)
+        {
+            let why = "gateways may not read Destinations, as with gateway.deliveries=false";
             traffic.forwarded_from = Err(why.to_owned());
             return Ok(());
         }
@@ -49,24 +48,6 @@ impl Drill<'_> {
         }
         traffic.forwarded_from = Ok(traffic.ledger().events().len());
         Ok(())
-    }
-
-    /// Returns why gateways can't forward to the sink, as far as the drill's rights let it see.
-    async fn obstacle(&self, traffic: &Traffic, fixtures: &[Fixture]) -> Option<&'static str> {
-        if traffic.has_met_older_gateway() {
-            return Some(OLDER_GATEWAY);
-        }
-        let (home, others) = fixtures.split_first()?;
-        if self.may_gateways_read_destination(&home.namespace).await == Some(false) {
-            return Some("gateways may not read Destinations, as with gateway.deliveries=false");
-        }
-        let other = others.first()?;
-        let fleet = FleetClient {
-            client: other.client.clone(),
-            names: self.fleet_client.names.clone(),
-        };
-        let is_older = probe::has_older_gateway(&fleet, other).await.ok()?;
-        is_older.then_some("a gateway of the other region runs an earlier release")
     }
 
     /// `None`: gateways have no Pods, or this user may not ask for the rights of others.
@@ -121,18 +102,4 @@ impl Drill<'_> {
         let findings = figures.findings(must_keep_order, args.max_pause, &why_waiting);
         Ok((Some(figures), findings))
     }
-}
-
-/// Gives up forwarding if the warm-up has met an older gateway that the first events missed.
-pub(super) async fn stop_at_older_gateway(
-    traffic: &mut Traffic,
-    fixtures: &[Fixture],
-) -> Result<(), Failure> {
-    if traffic.forwarded_from.is_ok() && traffic.has_met_older_gateway() {
-        traffic.forwarded_from = Err(OLDER_GATEWAY.to_owned());
-        for fixture in fixtures {
-            fixture.stop_forwarding().await?;
-        }
-    }
-    Ok(())
 }

@@ -2,10 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -52,9 +49,6 @@ const WARM_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Length of the time without any refused event that must pass before the drill's measurement begins.
 const QUIET_PERIOD: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Events by which a drill looks for an older gateway. One of three is missed once in 3,000 drills.
-const FIRST_EVENTS: usize = 20;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
@@ -106,8 +100,6 @@ struct Shared {
     newest_observed: Mutex<BTreeMap<usize, usize>>,
     /// Reason why the watch for Observations last broke off. `None`: it never did.
     watch_error: Mutex<Option<String>>,
-    /// True once an event was accepted without the header `zen-drill`.
-    has_met_older_gateway: AtomicBool,
 }
 
 /// Returns the signed request for an event. Its id is also in the body, which is how the sink learns it.
@@ -146,9 +138,6 @@ impl Shared {
         let (outcome, refusal) = match answer {
             Ok(Ok(answer)) => {
                 let status = answer.status();
-                if status.is_success() && !answer.headers().contains_key(drill::HEADER) {
-                    self.has_met_older_gateway.store(true, Ordering::Relaxed);
-                }
                 let refusal = (!status.is_success()).then(|| deliver::status_text(status));
                 let text = String::from_utf8_lossy(answer.body()).into_owned();
                 (Ok((status, text)), refusal)
@@ -251,7 +240,6 @@ impl Traffic {
                 ledger: Mutex::default(),
                 newest_observed: Mutex::default(),
                 watch_error: Mutex::default(),
-                has_met_older_gateway: AtomicBool::new(false),
             }),
             forwarded_from: Err("--no-forward is set".to_owned()),
             tasks: Tasks::new(),
@@ -277,7 +265,7 @@ impl Traffic {
     }
 
     /// Sends one event after the other until one is accepted, so that a wrong address is reported at once.
-    async fn send_until_accepted(&self) -> Result<(), Error> {
+    pub(super) async fn send_until_accepted(&self) -> Result<(), Error> {
         loop {
             let why = match self.shared.send().await {
                 Ok((status, _)) if status.is_success() => return Ok(()),
@@ -300,22 +288,6 @@ impl Traffic {
                 why,
             });
         }
-    }
-
-    /// Sends a few events one after the other, which show whether the gateways can forward to a sink.
-    pub(super) async fn send_first_events(&self) -> Result<(), Error> {
-        self.send_until_accepted().await?;
-        // Refusals are left to the warm-up, which tolerates them for a while.
-        for _ in 1..FIRST_EVENTS {
-            if self.shared.send().await.is_err() {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) fn has_met_older_gateway(&self) -> bool {
-        self.shared.has_met_older_gateway.load(Ordering::Relaxed)
     }
 
     /// Starts to send events and to watch for their Observations. Each fixture is the drill's test Ingestor in one

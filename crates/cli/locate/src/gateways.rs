@@ -360,6 +360,7 @@ pub fn answer_of<T>(
     exit: &mut Exit,
     streams: &mut Streams<'_>,
 ) -> Result<Option<T>, Failure> {
+    let result = result.map_err(process::Error::with_upgrade_advice);
     match (result, client.name()) {
         (Ok(answer), _) => Ok(Some(answer)),
         // Only `history` leaves a check to the gateways, and all would say the same.

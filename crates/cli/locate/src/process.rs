@@ -27,8 +27,7 @@ use ops::admin::{
     retire::Retirement,
     token::FileError,
     wire::{
-        BatchReplay, BatchReplayed, Detail, Discard, Discarded, Page, Problem, Replay, Replayed,
-        ReplayedOne, Tallies,
+        BatchReplay, BatchReplayed, Detail, Discard, Discarded, Page, Problem, ReplayedOne, Tallies,
     },
 };
 use ops::{
@@ -79,12 +78,18 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns whether the process refuses a field of the request, as one of an earlier release does.
-    pub fn is_unknown_field(&self) -> bool {
-        matches!(self, Self::Refused { status: StatusCode::BAD_REQUEST, detail } if detail.starts_with("read the request: unknown field"))
+    /// Adds advice if the process doesn't know a field or the route of the request: it may run the release before.
+    pub(crate) fn with_upgrade_advice(self) -> Self {
+        let is_unknown_field = matches!(&self, Self::Refused { status: StatusCode::BAD_REQUEST, detail } if detail.starts_with("read the request: unknown field"));
+        if !is_unknown_field && !self.is_unknown_route() {
+            return self;
+        }
+        Self::Missing(format!(
+            "the gateway doesn't know this request: if it runs an earlier release than this command, upgrade it ({self})"
+        ))
     }
 
-    /// Returns whether the process lacks the route, as one of an earlier release does.
+    /// Returns whether the admin port lacks the route.
     pub const fn is_unknown_route(&self) -> bool {
         matches!(
             self,
@@ -213,12 +218,6 @@ impl Client {
         let path = self.team_path(&format!("letters/{id}/payload"));
         let path = path.unwrap_or_else(|| format!("/events/{id}"));
         self.request(Method::GET, &path, None).await
-    }
-
-    /// Has a dead letter processed again; with `force`, also if it was replayed before.
-    pub async fn replay(&self, id: &str, force: bool) -> Result<Replayed, Error> {
-        let path = format!("/events/{id}/replay");
-        self.post(&path, &Replay { force }).await
     }
 
     /// Replays the first dead letters of a request. A team's route takes one at a time.
@@ -440,4 +439,26 @@ fn parse_answer<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<
     }
     let text = client::excerpt(body);
     Err(Error::Unexpected { status, text })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_field_or_route_suggests_an_upgrade() {
+        let message = |status, body: &str| {
+            let error = parse_answer::<()>(status, body.as_bytes()).unwrap_err();
+            error.with_upgrade_advice().to_string()
+        };
+        let field = r#"{"status":400,"detail":"read the request: unknown field `ignoreWhen`"}"#;
+        let refused = message(StatusCode::BAD_REQUEST, field);
+        assert!(refused.contains("upgrade it") && refused.contains("ignoreWhen"));
+        assert!(message(StatusCode::NOT_FOUND, "").contains("upgrade it"));
+        let missing = r#"{"status":404,"detail":"there is no dead letter"}"#;
+        assert_eq!(
+            message(StatusCode::NOT_FOUND, missing),
+            "there is no dead letter"
+        );
+    }
 }

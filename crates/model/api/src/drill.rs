@@ -11,7 +11,7 @@ pub const SINK: &str = "zen-fabric-drill-sink";
 /// Host that stands for the sending gateway itself. RFC 6761 keeps `.invalid` out of the DNS.
 pub const SINK_HOST: &str = "drill.invalid";
 
-/// Header of the answers for a drill's Ingestor, by which a gateway says that it knows [`SINK_HOST`].
+/// Header of the answers for a drill's Ingestor, without which a drill of 0.7.0 doesn't measure forwarding.
 pub const HEADER: &str = "zen-drill";
 
 /// Returns the only URL at [`SINK_HOST`] that a Destination of `namespace` may have.

@@ -71,23 +71,20 @@ impl History {
             Some(uids) => self.owners_of_events_outside(uids.clone()).await,
             None => Vec::new(),
         };
-        let has_ownerless_events = !orphans.is_empty();
         orphans.extend(known.clone().filter(|it| is_orphan(it)).cloned());
         let deleted = orphans
             .into_iter()
             .map(|it| (it.namespace_uid, it.namespace));
+        let has_unknown_history = identities.iter().any(Option::is_none);
         Ok(CoverageAnswer {
             user: scope.user.clone(),
             histories: known
                 .filter(|it| scope.includes(it))
                 .map(|it| it.name.clone())
                 .collect(),
-            has_ownerless_history: identities
-                .iter()
-                .any(|it| it.as_ref().is_none_or(is_orphan)),
-            has_ownerless_events,
+            has_ownerless_history: has_unknown_history,
             deleted_namespaces: deleted.collect(),
-            has_unknown_history: identities.iter().any(Option::is_none),
+            has_unknown_history,
             ..CoverageAnswer::default()
         })
     }

@@ -101,11 +101,9 @@ pub struct CoverageAnswer {
     pub user: String,
     /// Names of Ingestors that may be gone, and whose histories an erasure can still search.
     pub histories: BTreeSet<String>,
-    /// True if a removed history is of an unknown namespace, or of none in the request.
+    /// Equals `has_unknown_history`. A command of 0.7.0 heeds that only together with this.
     pub has_ownerless_history: bool,
-    /// The same for waiting events and dead letters.
-    pub has_ownerless_events: bool,
-    /// The names of those namespaces by their UIDs, as far as the journal knows them.
+    /// The namespaces that have left events or histories and aren't in the request: their names by their UIDs.
     pub deleted_namespaces: BTreeMap<String, String>,
     /// True if a removed history doesn't say whose it is.
     pub has_unknown_history: bool,

@@ -1,4 +1,4 @@
-//! Tests which sample objects a start of `zen-fabric dev` creates, updates or leaves alone.
+//! Tests which sample objects a start of `zen-fabric dev` creates or leaves alone.
 
 use std::sync::Arc;
 
@@ -143,40 +143,4 @@ async fn foreign_namespace_is_left_alone() {
     let foreign = new_ingestor().unwrap();
     world.ingestors().create(&post, &foreign).await.unwrap();
     assert_eq!(world.seed().await, None);
-}
-
-#[tokio::test]
-async fn older_sample_is_updated() {
-    let world = World::new().await;
-    world.seed().await;
-    let earlier = |path: Option<&str>| {
-        let mut stored = new_ingestor().unwrap();
-        let webhook = stored.spec.source.webhook.as_mut().unwrap();
-        webhook.content_types = vec!["application/json".to_owned()];
-        webhook.max_body_bytes = 1_048_576;
-        webhook.path = path.map(str::to_owned);
-        stored.spec.output.keep_for = None;
-        stored.metadata.annotations = None;
-        stored
-    };
-    for (path, is_ours) in [(None, true), (Some("mine"), false)] {
-        let delete = DeleteParams::default();
-        world
-            .ingestors()
-            .delete(INGESTOR_NAME, &delete)
-            .await
-            .unwrap();
-        let stored = earlier(path);
-        let post = PostParams::default();
-        world.ingestors().create(&post, &stored).await.unwrap();
-        world.seed().await;
-        let now = world.ingestors().get(INGESTOR_NAME).await.unwrap();
-        let wanted = if is_ours {
-            new_ingestor().unwrap()
-        } else {
-            stored
-        };
-        assert_eq!(now.spec, wanted.spec);
-        assert_eq!(now.annotations().contains_key(LAST_APPLIED), is_ours);
-    }
 }

@@ -73,7 +73,7 @@ impl Transport {
         }
     }
 
-    /// Asks for the journals in the store. `None`: the gateway has no store, or runs an earlier release.
+    /// Asks for the journals in the store. `None`: the gateway has no store.
     pub async fn list_journals(&self) -> Result<Option<StoreStatus>, Error> {
         let path = match self.teams_port() {
             Some(port) => format!("{}?namespace={}", journals::PATH, port.session.namespace),

@@ -1,14 +1,9 @@
 //! `zen-fabric events discard`: deletes the events that wait for a Destination, and its dead letters.
 
-use http::StatusCode;
 use serde_json::json;
 
 use super::parse_destination;
-use crate::{
-    gateways::answer_of,
-    process::{self, Client},
-    terminal::confirms,
-};
+use crate::{gateways::answer_of, process::Client, terminal::confirms};
 use command::{Exit, Failure, Streams, output::Format};
 use ops::admin::wire::{Discard, Discarded};
 
@@ -67,19 +62,6 @@ impl Counts {
     }
 }
 
-/// Returns what a gateway lacks, if it has refused the request because it runs an earlier release.
-fn missing_ability(error: &process::Error) -> Option<&'static str> {
-    if let process::Error::Refused {
-        status: StatusCode::BAD_REQUEST,
-        detail,
-    } = error
-        && detail.contains("deadLettersOnly")
-    {
-        return Some("discard only dead letters");
-    }
-    error.is_unknown_route().then_some("discard events")
-}
-
 /// Deletes only what it has counted before it asks. Events that come meanwhile stay.
 pub(super) async fn run(
     args: &Args,
@@ -94,12 +76,6 @@ pub(super) async fn run(
     let (mut found, mut limits) = (Counts::default(), Vec::new());
     for client in clients {
         let counted = client.discard(&request).await;
-        if let Some(ability) = counted.as_ref().err().and_then(missing_ability) {
-            let gateway = client.name().unwrap_or("the gateway");
-            return Err(
-                format!("{gateway} runs a release that can't {ability}: upgrade it").into(),
-            );
-        }
         if let Some(counted) = answer_of(client, counted, &mut exit, streams)? {
             found.add(&counted);
             limits.push((client, counted.up_to));

@@ -3,14 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::{by_gateway, destination_of, one_line, parse_destination};
-use crate::{
-    gateways::answer_of,
-    process::{self, Client},
-    terminal::count_events,
-};
+use crate::{gateways::answer_of, process::Client, terminal::count_events};
 use base::letter_kind::LetterKind;
 use command::{Exit, Failure, Streams, output::Format};
-use ops::admin::wire::{BatchReplay, BatchReplayed, LetterName, Page, Replayed, Summary};
+use ops::admin::wire::{BatchReplay, LetterName, Page, Replayed, Summary};
 
 /// Number of dead letters that `--all` reads at once.
 const PAGE_SIZE: usize = 500;
@@ -154,7 +150,7 @@ impl Replay<'_, '_> {
         (request.ids, request.force) = (ids, self.args.force);
         request.to.clone_from(&self.args.to);
         while !request.ids.is_empty() {
-            let answer = replay_first(client, &request).await;
+            let answer = client.replay_batch(&request).await;
             let Some(answer) = answer_of(client, answer, &mut self.exit, self.streams)? else {
                 return Ok(false);
             };
@@ -189,30 +185,4 @@ impl Replay<'_, '_> {
         }
         Ok(())
     }
-}
-
-/// Replays the first dead letters of a request. A gateway of an earlier release takes one at a time.
-async fn replay_first(
-    client: &Client,
-    request: &BatchReplay,
-) -> Result<BatchReplayed, process::Error> {
-    match client.replay_batch(request).await {
-        Err(error) if error.is_unknown_route() && client.namespace().is_none() => {}
-        answer => return answer,
-    }
-    let mut answer = BatchReplayed::default();
-    for id in &request.ids {
-        let result = match request.to {
-            Some(_) => Err("the gateway's release doesn't know --to: upgrade it".to_owned()),
-            None => match client.replay(id, request.force).await {
-                Ok(replayed) => Ok(replayed),
-                Err(process::Error::Refused { detail, .. }) => Err(detail),
-                Err(error) if answer.results.is_empty() => return Err(error),
-                // The caller prints those that are done, and asks again.
-                Err(_) => break,
-            },
-        };
-        answer.results.push(result);
-    }
-    Ok(answer)
 }

@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Time for which requests may fail. It is less than the 30 s after which the gateway ends the recovery.
 const MAX_OUTAGE: Duration = Duration::from_secs(20);
 
-const NO_ROUTE: &str = "it has no store, or runs an earlier release";
+const NO_ROUTE: &str = "it has no store";
 
 /// The way to the gateway that recovers.
 #[expect(

@@ -54,7 +54,7 @@ fn owners_in(view: &[RingEntry]) -> BTreeSet<(&str, Option<&str>)> {
 }
 
 /// `None`: there is no ring, or no gateway can be asked. That fails only with `ports`, since the rest of the
-/// explanation needs no gateway. An older gateway ignores the query, and rightly names all members.
+/// explanation needs no gateway.
 pub(super) async fn ask(
     uid: &str,
     ports: &AdminPorts,

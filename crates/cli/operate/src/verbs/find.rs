@@ -30,7 +30,7 @@ pub(super) const UNDELIVERED: [Outcome; 2] = [Outcome::Waiting, Outcome::Failed]
 pub(super) struct Query {
     /// Its `ingestor` is empty for all.
     pub(super) selection: Selection,
-    /// Looks only at ids. Older gateways also find the ids of which it is a part.
+    /// Looks only at ids.
     pub(super) id: Option<String>,
     pub(super) payloads: bool,
     /// Number of events after which a source that has the newest first isn't read on.
@@ -48,8 +48,6 @@ pub(super) struct Finder {
     /// The time of `--since`.
     pub(super) since: Option<Timestamp>,
     pub(super) report: Report,
-    /// False once an older gateway has refused such a list.
-    pub(super) takes_lists_of_ids: bool,
     /// The events that have some ids, each with its journal.
     pub(super) located: BTreeMap<String, Vec<(usize, KeptRequest)>>,
 }
@@ -75,11 +73,6 @@ impl Report {
         result: Result<T, Error>,
         streams: &mut Streams<'_>,
     ) -> Result<Option<T>, Failure> {
-        let outdated = "it runs an earlier release: upgrade it, or use `zen-fabric history` and `zen-fabric events`";
-        let result = match result {
-            Err(error) if error.is_unknown_route() => Err(Error::Missing(outdated.to_owned())),
-            result => result,
-        };
         let answer = answer_of(client, result, &mut Exit::Success, streams)?;
         self.left_out.extend(answer.is_none().then_some(index));
         Ok(answer)
@@ -132,7 +125,6 @@ impl Finder {
             ingestors,
             since: None,
             report: Report::default(),
-            takes_lists_of_ids: true,
             located: BTreeMap::new(),
         }
     }
@@ -202,11 +194,6 @@ impl Finder {
     pub(super) fn webhook_ingestors(&self, wanted: &str) -> impl Iterator<Item = &IngestorInfo> {
         let all = self.ingestors.iter().filter(|it| it.takes_requests);
         all.filter(move |it| wanted.is_empty() || it.name == name_of(wanted))
-    }
-
-    pub(super) fn has_wanted_type(&self, event: &KeptRequest) -> bool {
-        let types = self.event_type.as_ref();
-        types.is_none_or(|it| it.matches(event.event_type.as_deref()))
     }
 
     pub(super) fn require_destination(&self, name: &str) -> Result<(), Failure> {

@@ -51,19 +51,6 @@ impl JournalSearch {
         client: &Client,
         query: &Query,
     ) -> Result<Vec<FirstPage>, Error> {
-        match self.ask(client, query).await {
-            // The command filters what an older gateway can't. That takes one id at a time.
-            Err(error) if error.is_unknown_field() && query.selection.any_id.is_empty() => {
-                let selection = &mut self.request.selection;
-                selection.clone_from(&query.selection);
-                selection.contains = query.id.clone().or_else(|| selection.contains.take());
-                self.ask(client, query).await
-            }
-            result => result,
-        }
-    }
-
-    async fn ask(&mut self, client: &Client, query: &Query) -> Result<Vec<FirstPage>, Error> {
         let Some(first) = self.sources.front() else {
             return Ok(Vec::new());
         };
@@ -81,8 +68,7 @@ impl JournalSearch {
             };
             match client.search_histories(&request, has_only_ids).await {
                 Ok(answer) if !answer.results.is_empty() => return Ok(answer.results),
-                Err(error) if error.is_unknown_field() => return Err(error),
-                // An older gateway needs each Ingestor's own route, which also tells of any failure.
+                // Each Ingestor's own route tells whether it lacks a history, or what has failed.
                 Ok(_) | Err(_) => self.asks_for_all = false,
             }
         }
@@ -170,7 +156,11 @@ impl<'a> HistorySearch<'a> {
         let results = join_all(journals.map(|(it, client)| it.next_pages(client, query))).await;
         self.status.clear();
         for (index, (journal, result)) in self.journals.iter_mut().zip(results).enumerate() {
-            let Some(pages) = finder.pages_in(index, result, query, streams)? else {
+            let pages = match finder.journals.clients.get(index) {
+                Some(client) => finder.report.answer((index, client), result, streams)?,
+                None => None,
+            };
+            let Some(pages) = pages else {
                 journal.sources.clear();
                 continue;
             };
@@ -208,25 +198,6 @@ impl Finder {
             search.next_round(self, streams, &mut each).await?;
         }
         Ok(())
-    }
-
-    /// `None`: the search ends at this journal.
-    fn pages_in(
-        &mut self,
-        index: usize,
-        result: Result<Vec<FirstPage>, Error>,
-        query: &Query,
-        streams: &mut Streams<'_>,
-    ) -> Result<Option<Vec<FirstPage>>, Failure> {
-        if !query.selection.any_id.is_empty() && result.as_ref().is_err_and(Error::is_unknown_field)
-        {
-            self.takes_lists_of_ids = false;
-            return Ok(None);
-        }
-        let client = self.journals.clients.get(index);
-        client.map_or(Ok(None), |client| {
-            self.report.answer((index, client), result, streams)
-        })
     }
 
     /// Notes a page's progress, and returns its events.
@@ -270,11 +241,8 @@ impl Finder {
         Ok(answer.events)
     }
 
-    /// Leaves an event only its delivery to `--destination`. `None`: that doesn't match, or its type doesn't.
+    /// Leaves an event only its delivery to `--destination`. `None`: that doesn't match.
     fn narrow(&self, mut event: KeptRequest, query: &Query) -> Option<KeptRequest> {
-        if !self.has_wanted_type(&event) {
-            return None;
-        }
         let Some(name) = &self.destination else {
             return Some(event);
         };

@@ -6,11 +6,11 @@ use futures::future::join_all;
 use jiff::Timestamp;
 
 use super::find::{Finder, Query};
-use crate::process::{Client, Error};
+use crate::process::Client;
 use command::{Failure, Streams};
 use ops::{
     admin::history::{KeptRequest, Outcome},
-    undelivered::{ListAnswer, ListRequest},
+    undelivered::ListRequest,
 };
 
 /// Number of dead letters that are asked for beyond a limit, so that one answer mostly settles its last millisecond.
@@ -26,16 +26,6 @@ struct Listing<'a> {
 }
 
 impl Listing<'_> {
-    async fn next_page(&mut self) -> Result<ListAnswer, Error> {
-        match self.client.undelivered(&self.request).await {
-            Err(error) if error.is_unknown_field() && self.request.newest.take().is_some() => {
-                self.request.cursor = None;
-                self.client.undelivered(&self.request).await
-            }
-            result => result,
-        }
-    }
-
     fn is_newest_first(&self) -> bool {
         self.request.newest.is_some() || self.request.selection.outcome == Some(Outcome::Waiting)
     }
@@ -88,7 +78,8 @@ impl Finder {
                 };
                 let mut open: Vec<_> = answering.map(begin).collect();
                 while !open.is_empty() {
-                    let results = join_all(open.iter_mut().map(Listing::next_page)).await;
+                    let results =
+                        join_all(open.iter().map(|it| it.client.undelivered(&it.request))).await;
                     for (listing, result) in open.iter_mut().zip(results) {
                         let report = &mut self.report;
                         let answer = report

@@ -17,20 +17,11 @@ use ops::{
         history::{KeptRequest, Outcome},
         wire::{LetterName, parse_record_id},
     },
-    undelivered::{is_event_id, senders_id},
+    undelivered::senders_id,
 };
 
 /// Limit for the ids of one request, which may have 256 KiB.
 const MAX_ID_BYTES: usize = 128 << 10;
-
-/// Returns whether an event has this id, given that one of its ids contains it.
-fn has_whole_id(event: &KeptRequest, id: &str) -> bool {
-    let request_id = event.request_id.as_deref().unwrap_or_default();
-    let is_webhook_id = uuid::Uuid::try_parse(id).is_ok()
-        && !event.event_id.contains(id)
-        && !request_id.contains(id);
-    is_event_id(&event.event_id, id) || [&*event.id, request_id].contains(&id) || is_webhook_id
-}
 
 impl MergedEvents {
     /// Marks the dead letters as sent whose `webhook-id` another gateway has delivered. This needs the attempts.
@@ -142,10 +133,6 @@ impl Finder {
                 found.push((journal, event));
             })
             .await?;
-            // Without any history, nothing has shown whether the gateways take lists.
-            if !self.takes_lists_of_ids || self.webhook_ingestors(&self.ingestor).next().is_none() {
-                break;
-            }
             self.in_journals(&query, &UNDELIVERED, streams, |journal, event| {
                 found.push((journal, event));
             })
@@ -198,13 +185,8 @@ impl Finder {
             return Ok(found);
         }
         if id.parse::<LetterName>().is_err() {
-            let add_if_whole = |journal, event| {
-                if has_whole_id(&event, id) {
-                    found.add(journal, event);
-                }
-            };
-            self.in_histories(&of_history, streams, add_if_whole)
-                .await?;
+            let add = |journal, event| found.add(journal, event);
+            self.in_histories(&of_history, streams, add).await?;
         }
         let add = |journal, event| found.add(journal, event);
         self.in_journals(&query, &UNDELIVERED, streams, add).await?;

@@ -83,7 +83,7 @@ impl LeftOut {
                 "failed, but the dead letter is gone, or lacks the request id or header that the filter names. `zen-fabric retry ID` sends such an event, and `zen-fabric resend --failed` all"
             }
             Self::NotLacking => {
-                "the subscriber has it, version 0.4.0 has sent it, it still waits, or `zen-fabric retry` sends its dead letter"
+                "the subscriber has it or may have it, it still waits, or `zen-fabric retry` sends its dead letter"
             }
             Self::TargetHasIt => {
                 "the Destination of --to has its own copy, which is delivered, waits, or is a dead letter"

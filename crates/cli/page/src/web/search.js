@@ -18,7 +18,7 @@ export const WITH_FAILURES = 'failures';
 
 /**
  * The part of a search for one Ingestor at one gateway.
- * @typedef {{ ingestor: string, gateway: string, fetched: KeptEvent[], progress: Progress | null, isDone: boolean, hasFailed: boolean, isOlder?: boolean }} Source
+ * @typedef {{ ingestor: string, gateway: string, fetched: KeptEvent[], progress: Progress | null, isDone: boolean, hasFailed: boolean }} Source
  */
 
 export class Search {
@@ -104,12 +104,11 @@ export class Search {
   }
 
   /**
-   * No gateway selects by failed attempts, and one before 0.5.0 neither by type nor by Destination.
+   * Gateways don't select by failed attempts.
    * @param {KeptEvent} event
    */
-  #isWanted({ type, deliveries }) {
+  #isWanted({ deliveries }) {
     const { destination, outcome } = this.wanted;
-    if (this.wanted.type && type !== this.wanted.type) return false;
     const hasOutcome = (/** @type {Delivery} */ it) => {
       if (outcome === WITH_FAILURES) return it.failures > 0;
       return outcome ? it.outcome === outcome : it.outcome !== 'skipped';
@@ -122,24 +121,15 @@ export class Search {
    * @param {Source} source
    * @returns {Promise<GatewayRoutes['search'] | null>}
    */
-  async #ask(source) {
+  #ask(source) {
     const { ingestors, selection } = this;
     const { gateway, ingestor, progress } = source;
     const { type, destination, id } = this.wanted;
     // Gateways log each use of the route `payloads`, so a mere list does without it.
     const route = hasLevel('payloads') && (selection.contains || selection.where) ? 'payloads' : 'search';
     const limit = progress ? PAGE_SIZE : Math.max(Math.ceil(PAGE_SIZE / ingestors.length), MIN_LIMIT);
-    const narrowed = source.isOlder
-      ? { ...selection, contains: selection.contains ?? id }
-      : { ...selection, type, destination, anyId: id ? [id] : undefined };
-    try {
-      return await read(gateway, route, { ingestor, body: { selection: narrowed, cursor: progress?.next, limit } });
-    } catch (error) {
-      const lacksField = error instanceof Refusal && error.status === 400 && error.message.includes('unknown field');
-      if (!lacksField || source.isOlder || (id && selection.contains)) throw error;
-      source.isOlder = true;
-      return this.#ask(source);
-    }
+    const narrowed = { ...selection, type, destination, anyId: id ? [id] : undefined };
+    return read(gateway, route, { ingestor, body: { selection: narrowed, cursor: progress?.next, limit } });
   }
 
   /** @param {Source} source */

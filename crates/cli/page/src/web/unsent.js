@@ -63,7 +63,7 @@ const rowOfLetter = (gateway, letter) => ({
  * @returns {Promise<{ rows: Row[], next?: string, firstFailure?: string } | null>}
  */
 const readPage = async (gateway, cursor) => {
-  // This route can't filter, but it also has the retried dead letters, and older gateways have it.
+  // This route can't filter, but it also has the retried dead letters.
   if (!listsWaiting() && !isFiltered() && !parameters().ingestor) {
     const page = await read(gateway, 'letters', { query: { limit: `${PAGE_SIZE}`, ...(cursor && { after: cursor }) } });
     return page && { ...page, rows: page.items.map(letter => rowOfLetter(gateway, letter)) };

@@ -67,7 +67,6 @@ pub fn routes(events: Events, token: Token) -> Router {
         .route("/tallies", get(event_counts))
         .route("/events", get(list_dead_letters))
         .route("/events/{log}/{position}/{index}", get(show_dead_letter))
-        .route("/events/{log}/{position}/{index}/replay", post(replay::one))
         .route("/events/replay", post(replay::many))
         .layer(middleware::from_fn_with_state(token, token::guard))
         .merge(discarding)

@@ -110,15 +110,6 @@ pub struct Detail {
     pub body_base64: Option<String>,
 }
 
-/// Body of a request to replay a dead letter.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Replay {
-    /// Replays the dead letter even if it was replayed before.
-    #[serde(default)]
-    pub force: bool,
-}
-
 /// Answer to a request that replays a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

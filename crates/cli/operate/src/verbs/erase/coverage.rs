@@ -10,7 +10,7 @@ use futures::future::join_all;
 use super::team::patiently;
 use crate::{
     journals::LOCAL_SUFFIX,
-    process::{Client, Error},
+    process::Client,
     verbs::{find::Finder, ingestors::IngestorInfo},
 };
 use command::{Failure, Streams};
@@ -32,12 +32,10 @@ pub(super) enum Gap {
         namespace: String,
     },
     OwnerlessHistory,
-    OwnerlessEvents,
     NoIngestor {
         namespaces: String,
     },
     FilterFailed,
-    OlderGateway,
 }
 
 impl Gap {
@@ -59,24 +57,10 @@ impl fmt::Display for Gap {
             Self::Versions => f.write_str("the bucket is versioned, so its old versions keep the payloads. Turn versioning off and delete them, or delete them after each erasure and add --cleared versions"),
             Self::Owed { namespace } => write!(f, "a shared webhook's publisher still has earlier events for {namespace}, which weren't searched. Let the subscriber catch up, have the owner retry or discard the dead letters, and erase again. An administrator's `erase -A` searches them where they are"),
             Self::OwnerlessHistory => f.write_str("a removed history of a deleted or unknown namespace wasn't searched. An administrator deletes all removed histories with `zen-fabric history erase --all-gateways`"),
-            Self::OwnerlessEvents => f.write_str("the dead letters of a deleted namespace weren't searched. `zen-fabric events list --all-gateways` shows them, and `zen-fabric events discard` deletes them"),
             Self::NoIngestor { namespaces } => write!(f, "there was nothing to search, since no webhook or subscriber in {namespaces} fits the flags: check -n, the names and the cluster"),
             Self::FilterFailed => f.write_str("--where has failed on every event that it was to judge: check its fields, and guard optional ones with has()"),
-            Self::OlderGateway => f.write_str("a gateway of an earlier release can't say what its search has missed: upgrade it, and erase again"),
         }
     }
-}
-
-/// The port for teams explains its 404, and the admin port doesn't.
-const fn lacks_route(error: &Error) -> bool {
-    error.is_unknown_route()
-        || matches!(
-            error,
-            Error::Refused {
-                status: http::StatusCode::NOT_FOUND,
-                ..
-            }
-        )
 }
 
 #[derive(Debug, Default)]
@@ -101,9 +85,7 @@ impl Coverage {
         let mut histories = BTreeSet::new();
         let mut volumes = BTreeSet::new();
         for (journal, result) in clients.iter().enumerate().zip(results) {
-            if result.as_ref().is_err_and(lacks_route) {
-                self.gaps.insert(Gap::OlderGateway);
-            } else if let Some(answer) = finder.report.answer(journal, result, streams)? {
+            if let Some(answer) = finder.report.answer(journal, result, streams)? {
                 self.note_gaps(&answer, &finder.namespace.name);
                 self.user = answer.user;
                 self.deleted_namespaces.extend(answer.deleted_namespaces);
@@ -148,19 +130,10 @@ impl Coverage {
 
     fn note_gaps(&mut self, answer: &CoverageAnswer, namespace: &str) {
         let namespace = namespace.to_owned();
-        // Gateways before 0.7.0 don't name deleted namespaces.
-        let is_unnamed = answer.deleted_namespaces.is_empty();
         let gaps = [
             (answer.is_bucket_versioned, Gap::Versions),
             (answer.is_owed_events, Gap::Owed { namespace }),
-            (
-                answer.has_ownerless_history && (is_unnamed || answer.has_unknown_history),
-                Gap::OwnerlessHistory,
-            ),
-            (
-                answer.has_ownerless_events && is_unnamed,
-                Gap::OwnerlessEvents,
-            ),
+            (answer.has_unknown_history, Gap::OwnerlessHistory),
         ];
         self.gaps.extend(
             gaps.into_iter()

@@ -5,17 +5,11 @@
 
 use std::{collections::HashMap, sync::Arc};
 
-use axum::{
-    Extension, Json,
-    body::Bytes,
-    extract::{Path, State},
-    http::StatusCode,
-};
+use axum::{Extension, Json, body::Bytes, extract::State, http::StatusCode};
 use futures::future::join_all;
 
 use super::{
-    DeadLetterPath, ErrorResponse, Events, Judge, NotSelected, TIME_PER_REQUEST, event_to_retry,
-    parse_request,
+    ErrorResponse, Events, Judge, NotSelected, TIME_PER_REQUEST, event_to_retry, parse_request,
 };
 use crate::{
     admin::{token::TokenUser, wire},
@@ -220,30 +214,6 @@ impl From<NotSelected> for ErrorResponse {
 
 fn is_same_team(one: &Identity, other: &Identity) -> bool {
     (&one.namespace, &one.namespace_uid) == (&other.namespace, &other.namespace_uid)
-}
-
-/// Replays one dead letter. Without `force`, it fails if that was done before.
-pub(super) async fn one(
-    State(events): State<Events>,
-    Extension(TokenUser(user)): Extension<TokenUser>,
-    Path((log, position, index)): DeadLetterPath,
-    body: Bytes,
-) -> Result<(StatusCode, Json<wire::Replayed>), ErrorResponse> {
-    let request: wire::Replay = if body.is_empty() {
-        wire::Replay::default()
-    } else {
-        parse_request(&body)?
-    };
-    let name = format!("{log}/{position}/{index}");
-    let dead_letter = events.find_dead_letter(&name).await?;
-    Access::before_change(user, "replay").log(&events.refs_of([&dead_letter.event]));
-    let options = ReplayOptions {
-        force: request.force,
-        ..ReplayOptions::default()
-    };
-    let answer = events.replay(&dead_letter, options).await?;
-    let answer = answer.ok_or(NotSelected::False)?;
-    Ok((StatusCode::ACCEPTED, Json(answer.replayed)))
 }
 
 /// Replays the first dead letters of a list: as many as time allows, and at least one.
