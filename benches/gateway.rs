@@ -9,20 +9,17 @@ use std::{
     time::Duration,
 };
 
+use api::Ingestor;
+use base::IngestorUid;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
+use endpoint::{
+    limits::{Bucket, Quota},
+    problem::Kind,
+    routes::{self, Endpoint, Route, State, Table},
+};
 use http::{HeaderMap, HeaderValue};
 use serde_json::json;
-use zen_fabric::{
-    api::Ingestor,
-    gateway::{
-        limits::{Bucket, Quota},
-        problem::Kind,
-        routes::{self, Endpoint, Route, State, Table},
-        sign,
-        verify::{self, Message, Verifier},
-    },
-    journal::IngestorUid,
-};
+use verify::{Message, Verifier, sign};
 
 const SECRET: &[u8] = b"It's a Secret to Everybody";
 

@@ -9,17 +9,15 @@
 
 use std::{hint::black_box, time::Duration};
 
+use api::DecisionSpec;
+use base::{
+    Event, IngestorUid, Key, KeyHash, LogId, Millis, Origin, PayloadDigest, Position, Record,
+    RecordId, SpecDigest,
+};
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};
+use decide::{body, pipeline::Compiled};
 use serde_json::json;
-use zen_fabric::{
-    api::{DecisionSpec, SpecDigest},
-    engine::{body, pipeline::Compiled},
-    journal::{
-        Event, IngestorUid, Key, KeyHash, LogId, Millis, Origin, PayloadDigest, Position, Record,
-        RecordId,
-    },
-};
 
 /// Returns the body of a GitHub push event of 1 KiB, with the fields of a real one that mappings read.
 fn push() -> Vec<u8> {

@@ -2,10 +2,7 @@
 
 use std::{io, process::ExitCode};
 
-use zen_fabric::{
-    cli::{self, Exit, Streams},
-    config,
-};
+use zen_fabric::cli::{self, Exit, Streams};
 
 /// Allocator of the process. A request makes some forty small allocations, and what one thread allocates another
 /// frees: the system's allocator spends a tenth of the gateway's time on that.

@@ -25,10 +25,8 @@ use kube::{Client, config::Kubeconfig};
 use rustix::process::{Signal, getpid, kill_process};
 use serde_json::{Value, json};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
-use zen_fabric::{
-    cli::{self, Exit, Streams},
-    gateway::sign,
-};
+use verify::sign;
+use zen_fabric::cli::{self, Exit, Streams};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;

@@ -14,6 +14,8 @@ use std::{
     time::Duration,
 };
 
+use api::crds;
+use cluster::{EtcdSync, Options, RealCluster, User};
 use harness::{
     endpoints::{LOAD, create_secret, ingestor},
     error::{Attempt as _, Result},
@@ -22,10 +24,6 @@ use harness::{
 };
 use http::Method;
 use serde_json::json;
-use zen_fabric::{
-    api::crds,
-    testing::cluster::{EtcdSync, Options, RealCluster, User},
-};
 
 /// Namespace in which the gateways and cores of a chaos test run. The shipped roles and the admission policy name it.
 pub const SYSTEM: &str = "zen-system";

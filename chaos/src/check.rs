@@ -5,14 +5,12 @@ use std::{
     sync::Arc,
 };
 
-use harness::{clock::Moment, judge::RuleCheck};
-use zen_fabric::{
-    coordination::{
-        names::Holder,
-        records::{Grant, Life, MemberState, ShardMapSpec},
-    },
-    journal::{Bucket, Epoch, IngestorUid},
+use base::{Bucket, Epoch, IngestorUid};
+use coordination::{
+    names::Holder,
+    records::{Grant, Life, MemberState, ShardMapSpec},
 };
+use harness::{clock::Moment, judge::RuleCheck};
 
 use crate::history::{History, State};
 

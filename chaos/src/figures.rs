@@ -7,7 +7,7 @@ use harness::{
     judge::{NONE_DOUBLED, NONE_LOST, RuleCheck},
     report::{Bar, Measured},
 };
-use zen_fabric::ops::samples::Samples;
+use ops::samples::Samples;
 
 use crate::check::NONE_STALE;
 

@@ -11,14 +11,12 @@ use std::{
     sync::Arc,
 };
 
-use harness::clock::Moment;
-use zen_fabric::{
-    coordination::{
-        names::Holder,
-        records::{Life, ShardMapSpec},
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    names::Holder,
+    records::{Life, ShardMapSpec},
 };
+use harness::clock::Moment;
 
 /// Change of a Kubernetes object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -179,7 +177,7 @@ impl History {
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use zen_fabric::coordination::{
+    use coordination::{
         names::PodName,
         records::{Grant, Member, MemberState},
     };

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use base::tasks::Tasks;
 use harness::{
     clock::Moment,
     endpoints::{LOAD, count_observations, create_secret, ingestor},
@@ -19,8 +20,8 @@ use harness::{
     sender::{HttpClient, Load},
 };
 use http::StatusCode;
+use ops::kube::client::from_kubeconfig;
 use serde_json::{Value, json};
-use zen_fabric::{kube::client::from_kubeconfig, ops::tasks::Tasks};
 
 use testbed::proxy::{Mode, Proxy};
 

@@ -7,6 +7,9 @@ mod wait;
 
 use std::{sync::Arc, time::Duration};
 
+use base::tasks::Tasks;
+use cluster::User;
+use coordination::records::ShardMapSpec;
 use harness::{
     clock::Moment,
     endpoints::{LOAD, create_ingestors},
@@ -16,11 +19,7 @@ use harness::{
     sender::Load,
 };
 use serde_json::json;
-use zen_fabric::{
-    coordination::{records::ShardMapSpec, wire::FleetNames},
-    ops::tasks::Tasks,
-    testing::cluster::User,
-};
+use wire::FleetNames;
 
 use crate::{
     bed::{

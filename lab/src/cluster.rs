@@ -7,6 +7,7 @@ mod store;
 
 use std::net::SocketAddr;
 
+use base::tasks::Tasks;
 use harness::{
     error::{Attempt as _, Error, Result},
     objects::{Answer, Kind, Objects},
@@ -14,7 +15,6 @@ use harness::{
 use http::{Method, Request};
 use kube::config::{Config, KubeConfigOptions, Kubeconfig};
 use serde_json::Value;
-use zen_fabric::ops::tasks::Tasks;
 
 pub(crate) use self::node::Node;
 use crate::{

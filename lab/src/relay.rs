@@ -7,6 +7,7 @@ use std::{
     sync::Arc,
 };
 
+use base::tasks::Tasks;
 use harness::error::{Attempt as _, Result};
 use rustls::{
     ClientConfig, RootCertStore,
@@ -17,7 +18,6 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 use tokio_rustls::TlsConnector;
-use zen_fabric::ops::tasks::Tasks;
 
 /// Address at which Pods reach this program. It is private, because gateways forward plain HTTP to no others.
 pub(crate) const SERVERS_IP: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 11);

@@ -4,6 +4,7 @@ mod tally;
 
 use std::{sync::Arc, time::Duration};
 
+use base::tasks::Tasks;
 use harness::{
     clock::Moment, error::Result, ledger::count, receiver::Receiver, sender::HttpClient,
 };
@@ -12,7 +13,6 @@ use parking_lot::Mutex;
 use rand::random_range;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::ops::tasks::Tasks;
 
 pub(crate) use self::tally::{Event, Tally};
 use crate::shell::until;

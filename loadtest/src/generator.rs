@@ -18,12 +18,14 @@ use std::{
     time::Duration,
 };
 
+use base::testing::seeded::Seeded;
 use harness::{
     clock::Moment,
     error::{Attempt as _, Result},
     ledger::{Dedup, Ledger, Target, count},
     receiver::Received,
 };
+use ops::samples::Samples;
 use parking_lot::Mutex;
 use rustix::{
     buffer::spare_capacity,
@@ -31,7 +33,6 @@ use rustix::{
     fd::OwnedFd,
 };
 use tokio::task::JoinHandle;
-use zen_fabric::{ops::samples::Samples, testing::seeded::Seeded};
 
 use connection::Connection;
 pub(crate) use requests::Requests;

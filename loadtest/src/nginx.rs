@@ -2,12 +2,12 @@
 
 use std::{net::SocketAddr, path::Path, time::Duration};
 
+use cluster::Process;
 use harness::{
     error::{Attempt as _, Result},
     objects::eventually,
 };
 use tempfile::TempDir;
-use zen_fabric::testing::cluster::Process;
 
 /// One process of nginx, which ends when this is dropped.
 pub(crate) struct Nginx {

@@ -4,6 +4,7 @@ mod tls;
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
+use cluster::{EtcdSync, Options, RealCluster, User, store};
 use harness::{
     clock::Moment,
     endpoints::{LOAD, create_secret, ingestor},
@@ -15,18 +16,12 @@ use harness::{
     sender::HttpClient,
 };
 use http::StatusCode;
+use journal::Tally;
 use operate::process::Client;
+use ops::kube::client::from_kubeconfig;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zen_fabric::{
-    journal::Tally,
-    kube::client::from_kubeconfig,
-    testing::{
-        cluster::{EtcdSync, Options, RealCluster, User},
-        store,
-    },
-};
 
 use crate::generator::{Requests, Sender};
 

@@ -15,8 +15,8 @@ mod sources;
 mod verification;
 mod visible;
 
+use cluster::brokers::Kind;
 use harness::{error::Result, report::Results};
-use zen_fabric::testing::brokers::Kind;
 
 pub(crate) use self::forward::training::run as train;
 use self::peers::production::real_day::{self, webhooks};

@@ -3,12 +3,12 @@
 
 use std::{collections::BTreeSet, future::ready, time::Duration};
 
+use cluster::finalize_namespace;
 use futures::{AsyncBufReadExt as _, StreamExt as _, stream::BoxStream};
 use http::{HeaderMap, Method, Request, header};
 use http_body_util::BodyExt as _;
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::finalize_namespace;
 
 /// Maximum time to wait for an answer of the API server. It is longer than any answer takes, even on a machine that
 /// is busy with builds.

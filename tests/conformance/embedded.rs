@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use zen_fabric::{
-    embedded::Server,
-    ops::{tasks::Tasks, time::SystemClock},
-};
+use base::{tasks::Tasks, time::SystemClock};
+use embedded::Server;
 
 use crate::bench::{Bench, NamespaceCleaner};
 

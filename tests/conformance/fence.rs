@@ -1,8 +1,8 @@
 //! Tests the shipped admission policy on a real API server, where each simulated core has the identity of its own
 //! Pod. The policy limits what a core may write, and refuses everything from a core that has lost its epoch.
 
+use cluster::{RealCluster, User};
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::{RealCluster, User};
 
 use crate::{
     bench::{Answer, Bench, text, unique},

@@ -1,8 +1,8 @@
 //! Applies the shipped roles to a real API server, for tests of gateways and cores that work with no other rights.
 //! `tests/it/charts/rights.rs` compares these rights with those that the documentation lists.
 
+use cluster::{RealCluster, User};
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::{RealCluster, User};
 
 use crate::{
     bench::{Bench, NamespaceCleaner, text},

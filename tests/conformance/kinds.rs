@@ -4,9 +4,9 @@
 
 use std::sync::LazyLock;
 
+use cluster::samples;
 use regex::Regex;
 use serde_json::{Value, json};
-use zen_fabric::testing::samples;
 
 use crate::bench::{Answer, Bench, DEFINITIONS, from_yaml, name_of, names, text, unique};
 

@@ -3,16 +3,14 @@
 
 use std::{path::PathBuf, process::Stdio, sync::LazyLock};
 
+use base::tasks::Tasks;
+use cluster::{Tool, User, find_tool};
+use embedded::Handle;
 use regex::Regex;
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader},
     process::Command,
-};
-use zen_fabric::{
-    embedded::Handle,
-    ops::tasks::Tasks,
-    testing::cluster::{Tool, User, find_tool},
 };
 
 use crate::{

@@ -1,8 +1,8 @@
 //! Runs the conformance test cases on a real kube-apiserver, which is started once for all of them.
 
+use cluster::{RealCluster, User};
 use serde_json::json;
 use tokio::sync::OnceCell;
-use zen_fabric::testing::cluster::{RealCluster, User};
 
 use crate::bench::{Bench, NamespaceCleaner};
 

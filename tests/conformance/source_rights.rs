@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use cluster::RealCluster;
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::RealCluster;
 
 use crate::{
     bench::{Bench, config_map, text},

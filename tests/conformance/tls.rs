@@ -6,12 +6,10 @@ use std::{
     sync::Arc,
 };
 
+use base::{tasks::Tasks, time::SystemClock};
+use embedded::{Handle, Options, Server};
 use kube::{Client, Config, config::Kubeconfig};
 use tempfile::TempDir;
-use zen_fabric::{
-    embedded::{Handle, Options, Server},
-    ops::{tasks::Tasks, time::SystemClock},
-};
 
 use crate::bench::{Bench, NamespaceCleaner, PATIENCE};
 

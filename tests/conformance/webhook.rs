@@ -4,28 +4,25 @@
 
 use std::{process::Command, sync::Arc, time::Duration};
 
+use base::{
+    tasks::Tasks,
+    time::{Clock, SystemClock},
+};
 use bytes::Bytes;
+use cluster::{RealCluster, Tool, User, find_tool};
+use engine::start::{self, Engine, Ports};
+use gateway::{Gateway, Surroundings};
 use http::{Request, StatusCode};
 use http_body_util::Full;
 use hyper_util::{client::legacy::Client as Http, rt::TokioExecutor};
+use journal::{
+    Journal as _, Local,
+    wal::{self, Wal},
+};
+use ops::{kube::client, metrics, ready::Readiness};
 use serde_json::json;
 use tempfile::TempDir;
-use zen_fabric::{
-    engine::start::{self as engine, Engine, Ports},
-    gateway::{self, Gateway, Surroundings, sign},
-    journal::{
-        Journal as _, Local,
-        wal::{self, Wal},
-    },
-    kube::client,
-    ops::{
-        metrics,
-        ready::Readiness,
-        tasks::Tasks,
-        time::{Clock, SystemClock},
-    },
-    testing::cluster::{RealCluster, Tool, User, find_tool},
-};
+use verify::sign;
 
 use crate::{
     bench::{Bench, PATIENCE, name_of, names},
@@ -37,7 +34,7 @@ const BODY: &str = r#"{"repository":{"full_name":"org/repo"}}"#;
 /// A gateway and a core in one process, each with its own service account, on a real API server.
 pub(crate) struct Fabric {
     gateway: gateway::Handle,
-    engine: engine::Handle,
+    engine: start::Handle,
     journal: Arc<Wal>,
     tasks: Tasks,
     _folder: TempDir,
@@ -66,7 +63,7 @@ impl Fabric {
         let gateway = Gateway::start(options, with);
         let gateway = gateway.await.unwrap();
         let client = client::from_config(cluster.config(&User::core()).unwrap()).unwrap();
-        let options = engine::Options::new("core".to_owned(), 7);
+        let options = start::Options::new("core".to_owned(), 7);
         let ports = Ports { client, clock };
         let engine = Engine::start(options, ports, &registry, &readiness, &tasks).unwrap();
         let log = Local::new(Arc::<Wal>::clone(&journal), gateway.facts());

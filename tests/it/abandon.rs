@@ -1,15 +1,13 @@
 //! Tests `zen-fabric abandon`, with which an operator gives up the events of a gateway that never comes back.
 
+use api::{
+    Ingestor,
+    ingestor::{Counters, Waiting},
+};
+use base::time::{Clock as _, SystemClock};
 use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{
-        Ingestor,
-        ingestor::{Counters, Waiting},
-    },
-    ops::time::{Clock as _, SystemClock},
-};
 
 use crate::common::{
     api::{ApiExt as _, Cluster, ingestor_manifest},

@@ -4,32 +4,30 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use axum::{body::Body, extract::ConnectInfo, http::Request};
+use base::{
+    Event, IngestorUid, LetterId, Millis, Origin, PayloadDigest, RecordId, SpecDigest,
+    tasks::Tasks, time::SystemClock,
+};
 use http::StatusCode;
+use journal::{
+    Journal, Subscription,
+    wal::{self, Wal},
+};
+use ops::{
+    admin::{
+        self, Admin, Probes,
+        events::{self, Events},
+        token::Token,
+    },
+    escaped::is_terminal_control,
+    metrics::{self, journal::JournalMetrics},
+    ready::Readiness,
+};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
 };
 use tower::ServiceExt as _;
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        Event, IngestorUid, Journal, LetterId, Millis, Origin, PayloadDigest, RecordId,
-        Subscription,
-        wal::{self, Wal},
-    },
-    ops::{
-        admin::{
-            self, Admin, Probes,
-            events::{self, Events},
-            token::Token,
-        },
-        escaped::is_terminal_control,
-        metrics::{self, journal::JournalMetrics},
-        ready::Readiness,
-        tasks::Tasks,
-        time::SystemClock,
-    },
-};
 
 use crate::{
     command::{Output, zen_fabric},

@@ -12,7 +12,7 @@ use std::{
 
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use zen_fabric::gateway::sign::hex;
+use verify::sign::hex;
 
 use crate::{
     common::root,
@@ -404,11 +404,10 @@ const STATUS_WRITES: [&str; 4] = ["/status?", "/status\"", "patch_status(", "rep
 
 #[test]
 fn a_status_is_written_in_one_place() {
-    // The embedded API serves statuses, and tests act as users who edit them.
-    let exempt = ["crates/runtime/embedded/", "src/testing/"];
     let is_write = |code: &str| STATUS_WRITES.iter().any(|text| code.contains(text));
     let mut writers = product_sources();
-    writers.retain(|file, _| !exempt.iter().any(|rule| covers(rule, file)));
+    // The embedded API serves statuses.
+    writers.retain(|file, _| !covers("crates/runtime/embedded/", file));
     writers.retain(|_, text| code(text).any(|(_, code)| is_write(code)));
     assert_eq!(
         Vec::from_iter(writers.keys()),

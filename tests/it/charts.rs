@@ -30,8 +30,8 @@ use std::{
     sync::OnceLock,
 };
 
+use base::testing::provided;
 use tempfile::TempDir;
-use zen_fabric::testing::provided;
 
 use crate::common::root;
 

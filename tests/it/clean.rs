@@ -1,9 +1,9 @@
 //! Tests `zen-fabric clean observations`, with which an operator deletes old Observations from a cluster that has
 //! too many.
 
+use api::Observation;
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
-use zen_fabric::api::Observation;
 
 use crate::{
     command::zen_fabric_with,

@@ -33,7 +33,7 @@ async fn endpoint(status: StatusCode) -> (String, Requests) {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let url = format!("http://{address}/hooks/demo/github");
-    zen_fabric::ops::tasks::Tasks::new().spawn("endpoint", async move {
+    base::tasks::Tasks::new().spawn("endpoint", async move {
         axum::serve(listener, router).await.unwrap();
     });
     (url, requests)

@@ -7,14 +7,12 @@ pub(crate) mod web;
 
 use std::{path::Path, process::Command};
 
+use ::api::ingestor::Auth;
+use base::Millis;
 use http::Method;
+use ops::metrics;
 use prometheus::Registry;
-use zen_fabric::{
-    api::ingestor::Auth,
-    gateway::verify::{Descriptor, Outgoing},
-    journal::Millis,
-    ops::metrics,
-};
+use verify::{Descriptor, Outgoing};
 
 pub(crate) use ::journal::testing::events as journal;
 pub(crate) use base::{

@@ -5,8 +5,10 @@ pub(crate) mod documented;
 
 use std::{fs, process::Command};
 
+use api::observation_schema;
+use base::testing::provided;
 use serde_json::{Value, json};
-use zen_fabric::{api::observation_schema, cli::openapi, testing::provided};
+use zen_fabric::cli::openapi;
 
 use crate::{
     common::{root, stdout_of},

@@ -1,7 +1,7 @@
 //! Checks that the CRD files in `crds/` match the Rust types from which they are generated.
 
+use api::{crd_files, crds};
 use serde_json::{Value, json};
-use zen_fabric::api::{crd_files, crds};
 
 use crate::repository::{files, read};
 

@@ -4,8 +4,8 @@
 
 use std::{env, fs, os::unix::fs::PermissionsExt as _, path::Path, process::Command};
 
+use base::testing::provided;
 use serde_json::Value;
-use zen_fabric::testing::provided;
 
 use crate::{
     common::{assert_contains, root, stdout_of},

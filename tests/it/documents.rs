@@ -6,12 +6,12 @@ use std::{
     path::PathBuf,
 };
 
-use regex::Regex;
-use serde_json::Value;
-use zen_fabric::api::{
+use api::{
     condition::{ConditionType, Reason},
     destination::DestinationReason,
 };
+use regex::Regex;
+use serde_json::Value;
 
 use crate::{
     common::root,

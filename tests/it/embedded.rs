@@ -6,16 +6,14 @@ mod power;
 
 use std::{sync::Arc, time::Duration};
 
+use base::{tasks::Tasks, time::SystemClock};
+use embedded::{
+    Server,
+    faults::{Fault, RequestMatcher, Verb},
+};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Api, api::PostParams};
 use serde_json::json;
-use zen_fabric::{
-    embedded::{
-        Server,
-        faults::{Fault, RequestMatcher, Verb},
-    },
-    ops::{tasks::Tasks, time::SystemClock},
-};
 
 use crate::common::{api::ApiExt as _, assert_matches};
 

@@ -13,16 +13,13 @@ use std::{
 };
 
 use ::hooks::{Credentials, Wanted};
+use api::ingestor::HookProvider::{self, Gitea, Github, Gitlab};
+use base::{IngestorUid, LogId, Millis, tasks::Tasks, testing::clock::RuntimeClock, time::Clock};
+use journal::facts::HookReport;
 use outbound::hooks::{Job, Registrar, Reports, Surroundings, Transport};
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::ingestor::HookProvider::{self, Gitea, Github, Gitlab},
-    gateway::verify::SecretBytes,
-    journal::{IngestorUid, LogId, Millis, facts::HookReport},
-    ops::{tasks::Tasks, time::Clock},
-    testing::clock::RuntimeClock,
-};
+use verify::SecretBytes;
 
 pub(crate) use self::deliveries::recover;
 use self::provider::{Hook, Provider, TOKEN};
@@ -40,7 +37,7 @@ const START: Duration = Duration::from_secs(15);
 /// Returns the hook's secret after this many rotations.
 pub(crate) fn secret(number: usize) -> String {
     let digest = <sha2::Sha256 as sha2::Digest>::digest(number.to_string());
-    zen_fabric::gateway::sign::hex(&digest)
+    verify::sign::hex(&digest)
 }
 
 pub(crate) fn register(provider: HookProvider, url: &str, events: &[&str]) -> Value {

@@ -11,7 +11,7 @@ use std::{
 use regex::Regex;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use zen_fabric::gateway::sign::hex;
+use verify::sign::hex;
 
 use crate::{
     common::{assert_contains, root, stdout_of},

@@ -5,13 +5,13 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
+use base::time::SystemClock;
 use feed::{Feed, FeedSettings, FeedState, Initial, Progress, Scope};
 use informer::{Informer, SharedWatches};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{Client, client::Body};
 use resources::objects::{ObjectReader, ObjectSelector};
 use serde_json::{Value, json};
-use zen_fabric::ops::time::SystemClock;
 
 use crate::common::{self, api::Cluster};
 

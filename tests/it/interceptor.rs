@@ -6,17 +6,15 @@ use std::{
     sync::Arc,
 };
 
+use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, SpecDigest};
 use futures::{FutureExt as _, future::BoxFuture};
-use tokio::sync::watch;
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        Bucket, Claim, Epoch, EventOutcome, Fenced, FetchLimit, Fetched, Holder, IngestorUid,
-        LogId, Millis, Position, Source, SpecText, Subscription, SubscriptionError, Tally,
-        batch::{Batch, BatchCounts, BatchError},
-        facts::IngestorState,
-    },
+use journal::{
+    Claim, EventOutcome, Fenced, FetchLimit, Fetched, Source, SpecText, Subscription,
+    SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, BatchError},
+    facts::IngestorState,
 };
+use tokio::sync::watch;
 
 /// A core's call to a journal.
 #[derive(Clone, Copy, Debug)]

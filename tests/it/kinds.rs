@@ -1,6 +1,11 @@
 //! Tests that the Rust types of this project's kinds have the same defaults as the CRDs, and can read every object
 //! that an API server accepts.
 
+use api::{Ingestor, Observation, ShardMap, crds};
+use base::Millis;
+use embedded::store::{
+    Action, Body, FieldValidation, Limits, Request, RequestContext, Store, Target, WriteOptions,
+};
 use proptest::{
     prelude::*,
     test_runner::{RngAlgorithm, TestRng, TestRunner},
@@ -8,13 +13,6 @@ use proptest::{
 use regex::Regex;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{Ingestor, Observation, ShardMap, crds},
-    embedded::store::{
-        Action, Body, FieldValidation, Limits, Request, RequestContext, Store, Target, WriteOptions,
-    },
-    journal::Millis,
-};
 
 use crate::{
     crds::{rules_of, schema_nodes, schema_of},

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use zen_fabric::testing::provided;
+use base::testing::provided;
 
 use crate::{
     common::{root, stdout_of},

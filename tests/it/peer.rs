@@ -4,7 +4,11 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{Extension, Router, routing::get};
+use base::tasks::Tasks;
 use http_body_util::BodyExt as _;
+use peer::{
+    Bounds, Credentials, ExpectedPeer, Files, PeerIdentity, Region, Role, ca::Dev, refusal::Reason,
+};
 use prometheus::Registry;
 use rustls::{
     ClientConfig,
@@ -19,13 +23,6 @@ use tokio::{
 use tokio_rustls::TlsConnector;
 use tonic::{body::Body, transport::Channel};
 use tower::{Service as _, ServiceExt as _};
-use zen_fabric::{
-    ops::tasks::Tasks,
-    peer::{
-        self, Bounds, Credentials, ExpectedPeer, Files, PeerIdentity, Region, Role, ca::Dev,
-        refusal::Reason,
-    },
-};
 
 use crate::common::{PATIENCE, assert_contains, assert_matches, counter, soon, tls::PeerCa, until};
 

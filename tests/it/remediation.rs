@@ -9,8 +9,8 @@ mod rules;
 mod starting_server;
 mod world;
 
+use cluster::User;
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::User;
 
 use self::world::{COLORS, REMEDIATIONS, World, config_map, remediation};
 use crate::{command::zen_fabric, common::assert_contains};

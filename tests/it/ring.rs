@@ -1,16 +1,14 @@
 //! Tests `zen-fabric ring`, which shows the owners of buckets, with an API server and with files.
 
+use api::ShardMap;
+use coordination::{
+    names::{Holder, PodName},
+    port::{Moment, Object, Record},
+    records::{Life, MemberRecord},
+};
 use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::ShardMap,
-    coordination::{
-        names::{Holder, PodName},
-        port::{Moment, Object, Record},
-        records::{Life, MemberRecord},
-        wire::{FleetNames, Seconds},
-    },
-};
+use wire::{FleetNames, Seconds};
 
 use crate::{
     command::{Files, Output, zen_fabric, zen_fabric_with},

@@ -8,16 +8,14 @@ mod recorded;
 mod released;
 mod stories;
 
+use api::{DecisionSpec, Ingestor, ingestor::ClusterSource};
+use base::{IngestorUid, LogId, Millis, Position, Record, RecordId, SpecDigest};
 use bytes::Bytes;
+use cluster::samples;
+use decide::pipeline::{Compiled, Item, Verdict};
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{DecisionSpec, Ingestor, SpecDigest, ingestor::ClusterSource},
-    cli::validate::{Input, validate},
-    engine::pipeline::{Compiled, Item, Verdict},
-    gateway::verify::Descriptor,
-    journal::{IngestorUid, LogId, Millis, Position, Record, RecordId},
-    testing::samples,
-};
+use verify::Descriptor;
+use zen_fabric::cli::validate::{Input, validate};
 
 use crate::{
     common::{assert_contains, assert_matches, journal::event},

@@ -19,8 +19,8 @@ mod starts;
 
 use std::sync::{Arc, Weak};
 
+use cluster::store::Store;
 use tokio::sync::Mutex;
-use zen_fabric::testing::store::Store;
 
 /// Returns the S3 server of all tests that run now. Each uses a prefix of its own.
 async fn shared_store() -> Arc<Store> {

@@ -1,7 +1,7 @@
 //! Tests `zen-fabric validate --try`, which shows what files would do before they are applied.
 
+use cluster::samples;
 use serde_json::{Value, json};
-use zen_fabric::testing::samples;
 
 use crate::{
     command::{Files, Output, zen_fabric},

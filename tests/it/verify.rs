@@ -3,9 +3,10 @@
 
 use std::{collections::BTreeMap, fs, path::Path};
 
+use api::ingestor::HmacAlgorithm;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
-use zen_fabric::{api::ingestor::HmacAlgorithm, gateway::sign};
+use verify::sign;
 
 use crate::{
     command::{Files, zen_fabric, zen_fabric_with},

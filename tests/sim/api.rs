@@ -6,25 +6,22 @@
 
 use std::sync::{Arc, OnceLock};
 
-use serde_json::{Value, json};
-use zen_fabric::{
-    api::crds,
-    coordination::{
-        names::Holder,
-        port::{Answer, Object, Op, Record, Stored},
-        records::ShardMapSpec,
-        wire,
-    },
-    embedded::{
-        Patch, Refusal,
-        store::{
-            self, Action, Body, Limits, Request, RequestContext, Store, Subresource, Target,
-            WriteOptions,
-        },
-    },
-    journal::{Epoch, Millis},
-    testing::samples,
+use api::crds;
+use base::{Epoch, Millis};
+use cluster::samples;
+use coordination::{
+    names::Holder,
+    port::{Answer, Object, Op, Record, Stored},
+    records::ShardMapSpec,
 };
+use embedded::{
+    Patch, Refusal,
+    store::{
+        self, Action, Body, Limits, Request, RequestContext, Store, Subresource, Target,
+        WriteOptions,
+    },
+};
+use serde_json::{Value, json};
 
 use crate::{
     time::{SECOND, Time},
@@ -176,7 +173,7 @@ fn prepared() -> &'static (Store, Vec<Key>) {
 pub(crate) fn encode(object: &Object, record: &Record) -> Value {
     let full = match record {
         Record::Map(map) => Record::Map(Arc::new(ShardMapSpec {
-            buckets: zen_fabric::journal::BUCKETS,
+            buckets: base::BUCKETS,
             ..(**map).clone()
         })),
         other => other.clone(),

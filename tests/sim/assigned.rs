@@ -9,7 +9,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher},
 };
 
-use zen_fabric::coordination::{
+use coordination::{
     assign::{accounts, assign},
     layout::{Layout, Wanted},
 };

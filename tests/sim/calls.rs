@@ -2,12 +2,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use zen_fabric::{
-    coordination::{
-        names::PodName,
-        port::{Answer, Input, Object, Op, Record, Stored},
-    },
-    journal::Epoch,
+use base::Epoch;
+use coordination::{
+    names::PodName,
+    port::{Answer, Input, Object, Op, Record, Stored},
 };
 
 use crate::{

@@ -10,12 +10,10 @@ use std::{
     fmt,
 };
 
-use zen_fabric::{
-    coordination::{
-        names::{Holder, PodName},
-        records::{MemberRecord, ShardMapSpec},
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    names::{Holder, PodName},
+    records::{MemberRecord, ShardMapSpec},
 };
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Coordination logic of a simulated replica: the product's, or a simple leader election for comparison.
 
-use zen_fabric::coordination::{
+use coordination::{
     names::Holder,
     port::{Action, Input, Link, Moment},
     records::ShardMapSpec,

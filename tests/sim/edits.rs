@@ -7,16 +7,13 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-use zen_fabric::{
-    coordination::{
-        names::{Holder, PodName},
-        port::{Object, Record},
-        records::{Grant, Member, MemberState, Move, ShardMapSpec, Stage},
-    },
-    journal::Epoch,
-    testing::seeded::Seeded,
+use base::{Epoch, testing::seeded::Seeded};
+use coordination::{
+    names::{Holder, PodName},
+    port::{Object, Record},
+    records::{Grant, Member, MemberState, Move, ShardMapSpec, Stage},
 };
+use serde_json::{Value, json};
 
 use crate::{
     api::{decode, encode},

@@ -1,10 +1,10 @@
 //! Executes the faults and other steps of a simulation plan, and ends their effects.
 
-use serde_json::json;
-use zen_fabric::coordination::{
+use coordination::{
     names::Holder,
     port::{Input, Object, Record},
 };
+use serde_json::json;
 
 use crate::{
     api::StatusAnswer,
@@ -414,7 +414,7 @@ impl World {
             Some(Record::Leader(_) | Record::Member(_) | Record::Malformed(_)) | None => 0,
         };
         let epoch = stored.map_or(0, |(epoch, _)| epoch.0).max(highest) + 1 + up;
-        let epoch = zen_fabric::journal::Epoch(epoch);
+        let epoch = base::Epoch(epoch);
         let holder: Holder = "somebody#1".parse().unwrap();
         let owner = Some((&epoch, &holder, "uid-x"));
         if let StatusAnswer::Done(_) = self.api.write_status(now, key, None, owner, 0) {

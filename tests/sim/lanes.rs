@@ -1,9 +1,7 @@
 //! Simulates the requests of replicas to gateways' journals, and the events that journals send to them.
 
-use zen_fabric::{
-    coordination::{names::Holder, port::Input},
-    journal::Bucket,
-};
+use base::Bucket;
+use coordination::{names::Holder, port::Input};
 
 use crate::{
     log::Rejection,

@@ -7,10 +7,8 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use zen_fabric::{
-    coordination::names::Holder,
-    journal::{Bucket, Epoch},
-};
+use base::{Bucket, Epoch};
+use coordination::names::Holder;
 
 use crate::mutants::Planted;
 

@@ -15,11 +15,11 @@ mod store;
 
 use std::time::Instant;
 
-use stateright::{Checker, HasDiscoveries, Model, Property};
-use zen_fabric::coordination::{
+use coordination::{
     port::Input,
     protocol::{Mutation, Protocol},
 };
+use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use self::{
     fleet::{Fleet, Flight, Kind},

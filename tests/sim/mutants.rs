@@ -1,6 +1,6 @@
 //! Deliberate mistakes in the simulated code, which prove that the simulation would find them.
 
-use zen_fabric::coordination::protocol::{Mutation, Protocol};
+use coordination::protocol::{Mutation, Protocol};
 
 use crate::{
     naive::Elect,

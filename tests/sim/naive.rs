@@ -9,16 +9,12 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use zen_fabric::{
-    coordination::{
-        names::Holder,
-        port::{
-            Action, Answer, Input, Moment, Object, Op, Record, RequestId, ResourceVersion, Stored,
-        },
-        records::LeaderRecord,
-        replica::{Me, ReplicaStatus},
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    names::Holder,
+    port::{Action, Answer, Input, Moment, Object, Op, Record, RequestId, ResourceVersion, Stored},
+    records::LeaderRecord,
+    replica::{Me, ReplicaStatus},
 };
 
 use crate::time::SECOND;

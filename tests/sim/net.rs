@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zen_fabric::testing::seeded::Seeded;
+use base::testing::seeded::Seeded;
 
 use crate::time::{MS, Time, between};
 

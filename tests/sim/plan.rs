@@ -1,6 +1,6 @@
 //! Derives the plan of a simulation run from a seed: the number of replicas, and the faults with their times.
 
-use zen_fabric::testing::seeded::Seeded;
+use base::testing::seeded::Seeded;
 
 use crate::{
     edits::{LeaderEdit, MapEdit, Numbers},

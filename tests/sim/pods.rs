@@ -2,16 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use zen_fabric::{
-    coordination::{
-        event::{Deposed, Event as ReplicaEvent},
-        message::Message,
-        names::Holder,
-        port::{Action, Input, Object, Record},
-        records::Life,
-        replica::{Me, Replica},
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    event::{Deposed, Event as ReplicaEvent},
+    message::Message,
+    names::Holder,
+    port::{Action, Input, Object, Record},
+    records::Life,
+    replica::{Me, Replica},
 };
 
 use crate::{

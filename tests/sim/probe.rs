@@ -1,7 +1,7 @@
 //! Simulates the results of the probes by which replicas notice that others can't be reached (SWIM protocol),
 //! without its messages.
 
-use zen_fabric::coordination::{
+use coordination::{
     names::Holder,
     port::{Input, Link},
 };

@@ -5,12 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use zen_fabric::{
-    coordination::{
-        names::{Holder, PodName},
-        port::{Action, Input, Link, Moment, RequestId},
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    names::{Holder, PodName},
+    port::{Action, Input, Link, Moment, RequestId},
 };
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Describes requests to the simulated API and its answers in a few words, for the simulation's log.
 
-use zen_fabric::coordination::port::{Answer, Object, Op, Record};
+use coordination::port::{Answer, Object, Op, Record};
 
 pub(crate) fn op(object: &Object, op: &Op) -> String {
     match op {

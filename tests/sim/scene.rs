@@ -3,14 +3,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use zen_fabric::{
-    coordination::{
-        event::Event as ReplicaEvent,
-        names::Holder,
-        port::{Input, Object, Record},
-        records::{LeaderRecord, Life, MemberRecord, ShardMapSpec},
-    },
-    journal::Bucket,
+use base::Bucket;
+use coordination::{
+    event::Event as ReplicaEvent,
+    names::Holder,
+    port::{Input, Object, Record},
+    records::{LeaderRecord, Life, MemberRecord, ShardMapSpec},
 };
 
 use crate::{

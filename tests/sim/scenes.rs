@@ -3,15 +3,13 @@
 
 use std::sync::Arc;
 
-use zen_fabric::{
-    coordination::{
-        event::Event as ReplicaEvent,
-        message::{Body, Message, PROTOCOL},
-        names::{HEALABLE, Holder, MOST},
-        port::{Input, Object, Record},
-        records::{LeaderRecord, Life, MemberState, ShardMapSpec, Stage},
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    event::Event as ReplicaEvent,
+    message::{Body, Message, PROTOCOL},
+    names::{HEALABLE, Holder, MOST},
+    port::{Input, Object, Record},
+    records::{LeaderRecord, Life, MemberState, ShardMapSpec, Stage},
 };
 
 use crate::{

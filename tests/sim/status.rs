@@ -1,6 +1,7 @@
 //! Simulates how replicas write the statuses of Ingestors.
 
-use zen_fabric::{coordination::port::Input, journal::Bucket};
+use base::Bucket;
+use coordination::port::Input;
 
 use crate::{
     api::{StatusAnswer, StatusRead},

@@ -1,6 +1,7 @@
 //! Time of the simulation, which no replica can see, and the replicas' own clocks, which may be wrong.
 
-use zen_fabric::{coordination::port::Moment, testing::seeded::Seeded};
+use base::testing::seeded::Seeded;
+use coordination::port::Moment;
 
 /// Time since the start of the simulation in microseconds.
 pub(crate) type Time = u64;

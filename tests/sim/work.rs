@@ -1,6 +1,7 @@
 //! Continues the simulated replicas' work on events after each answer of a journal or of the API.
 
-use zen_fabric::{coordination::port::Input, journal::Bucket};
+use base::Bucket;
+use coordination::port::Input;
 
 use crate::{
     mutants::Planted,

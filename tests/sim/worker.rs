@@ -4,7 +4,8 @@
 //! There is no I/O here: each step says what to ask of a log or of the API, and takes what comes
 //! back. Each log has a lane of its own.
 
-use zen_fabric::{coordination::names::Holder, journal::Epoch};
+use base::Epoch;
+use coordination::names::Holder;
 
 use crate::{
     effects::Aggregate,

@@ -5,19 +5,16 @@ use std::{
     sync::Arc,
 };
 
-use zen_fabric::{
-    coordination::{
-        event::Event as ReplicaEvent,
-        layout::Assign,
-        message::Message,
-        names::{Holder, PodName},
-        port::{Input, Object, Op, RequestId},
-        timing::Timing,
-        wire::FleetNames as Names,
-    },
-    journal::{Bucket, Epoch},
-    testing::seeded::Seeded,
+use base::{Bucket, Epoch, testing::seeded::Seeded};
+use coordination::{
+    event::Event as ReplicaEvent,
+    layout::Assign,
+    message::Message,
+    names::{Holder, PodName},
+    port::{Input, Object, Op, RequestId},
+    timing::Timing,
 };
+use wire::FleetNames as Names;
 
 use crate::{
     api::{Api, NAMESPACE, StatusAnswer, StatusRead},
@@ -202,7 +199,7 @@ pub(crate) enum Ask {
 #[derive(Clone, Debug)]
 pub(crate) enum Reply {
     /// Answer to a request for a Lease or the ShardMap.
-    Core(zen_fabric::coordination::port::Answer),
+    Core(coordination::port::Answer),
     /// The API server has created the event's Observation, or had it already. The replica now sends a callback for
     /// the event, a message to a simulated receiver outside the cluster.
     Observed {
@@ -362,8 +359,7 @@ impl World {
                 uid: format!("uid-{number}-0").into(),
                 phase: Phase::Absent,
                 build: u32::from(!older),
-                protocol: zen_fabric::coordination::message::PROTOCOL
-                    + u32::from(!older && plan.mixed),
+                protocol: coordination::message::PROTOCOL + u32::from(!older && plan.mixed),
                 zone: number % 3,
                 returning: false,
                 renewed: false,

@@ -6,16 +6,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use base::tasks::Tasks;
+use cluster::store;
 use harness::{
     endpoints::LOAD,
     error::{Attempt as _, Error, Result},
     process::{Node, flag},
 };
-use zen_fabric::{
-    ops::tasks::Tasks,
-    peer::{PeerIdentity, Role, ca::Dev},
-    testing::store,
-};
+use peer::{PeerIdentity, Role, ca::Dev};
 
 use super::{Bed, FLEET, SYSTEM, clock::WrongClock, identity::Identity, links::Links, ring};
 

@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use cluster::store::{Link, Store};
 use harness::{
     clock::Moment,
     endpoints::ingestor,
@@ -23,7 +24,6 @@ use ops::admin::{
     journals::{JournalState, StoreStatus},
 };
 use serde_json::{Value, json};
-use zen_fabric::testing::store::{Link, Store};
 
 use super::{
     Bed,

@@ -3,13 +3,13 @@
 
 use std::{fs, io::Write as _, net::SocketAddr, os::unix::fs::OpenOptionsExt as _, path::PathBuf};
 
+use cluster::User;
 use harness::{
     error::{Attempt as _, Result},
     objects::{Kind, text},
 };
 use http::Method;
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::User;
 
 use super::{Bed, SYSTEM};
 

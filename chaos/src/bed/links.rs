@@ -2,8 +2,8 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
+use base::tasks::Tasks;
 use harness::error::{Attempt as _, Result};
-use zen_fabric::ops::tasks::Tasks;
 
 use super::Bed;
 use testbed::proxy::{Mode, Proxy};

@@ -2,6 +2,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use base::{Epoch, tasks::Tasks};
+use coordination::{
+    port::{Object, Record},
+    text,
+};
 use futures::StreamExt as _;
 use harness::{
     clock::Moment,
@@ -19,15 +24,7 @@ use kube::{
 };
 use parking_lot::Mutex;
 use serde_json::Value;
-use zen_fabric::{
-    coordination::{
-        port::{Object, Record},
-        text,
-        wire::{self, FleetNames},
-    },
-    journal::Epoch,
-    ops::tasks::Tasks,
-};
+use wire::FleetNames;
 
 use super::{History, ObjectChange, State};
 

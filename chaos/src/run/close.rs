@@ -9,9 +9,9 @@ use harness::{
     judge::{judge, tallies},
     objects::{INGESTORS, name_of, text},
 };
+use journal::Tally;
 use operate::process::Client;
 use serde_json::Value;
-use zen_fabric::journal::Tally;
 
 use super::Run;
 use crate::{check, figures::Figures};

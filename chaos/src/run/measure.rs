@@ -5,13 +5,13 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use coordination::records::ShardMapSpec;
 use harness::{
     clock::{Moment, millis},
     error::Result,
     ledger::{Dedup, Ledger, Target},
     process::Node,
 };
-use zen_fabric::coordination::records::ShardMapSpec;
 
 use super::Run;
 use crate::history::History;

@@ -5,6 +5,8 @@ use std::{
     time::Duration,
 };
 
+use base::BUCKETS;
+use coordination::records::MemberState;
 use harness::{
     clock::Moment,
     error::{Error, Result},
@@ -12,7 +14,6 @@ use harness::{
     objects::eventually,
     process::Node,
 };
-use zen_fabric::{coordination::records::MemberState, journal::BUCKETS};
 
 use super::Run;
 

@@ -3,12 +3,12 @@
 
 use std::{collections::BTreeMap, ffi::OsString};
 
+use cluster::User;
 use harness::{
     error::{Attempt as _, Result},
     report::Bar,
 };
 use tokio::process::Command;
-use zen_fabric::testing::cluster::User;
 
 use super::Options;
 use crate::{

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use cluster::{Error, RealCluster};
 use harness::{
     error::{Attempt as _, Result},
     report::Bar,
 };
-use zen_fabric::testing::cluster::{Error, RealCluster};
 
 use super::Options;
 use crate::{

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use cluster::store::Link;
 use harness::{clock::Moment, error::Result, report::Bar};
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::testing::store::Link;
 
 use super::{Options, world::World};
 use crate::{

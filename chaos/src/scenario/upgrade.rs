@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use cluster::User;
 use harness::{
     clock::Moment,
     endpoints::{count_observations, ingestor},
@@ -19,7 +20,6 @@ use harness::{
 use http::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::testing::cluster::User;
 
 use super::{
     Options,

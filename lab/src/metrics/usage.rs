@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, fs, sync::Arc, time::Duration};
 
+use base::tasks::Tasks;
 use harness::{
     clock::{Moment, wall_clock},
     error::{Error, Result},
@@ -11,7 +12,6 @@ use harness::{
 use parking_lot::Mutex;
 use rustix::process::Pid;
 use serde_json::Value;
-use zen_fabric::ops::tasks::Tasks;
 
 /// The same as metrics-server's.
 pub(super) const INTERVAL: Duration = Duration::from_secs(15);

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use cluster::store::Store;
 use harness::{
     clock::Moment,
     error::{Attempt as _, Error, Result},
@@ -10,7 +11,6 @@ use harness::{
     report::{Bar, Measured},
 };
 use serde_json::json;
-use zen_fabric::testing::store::Store;
 
 use super::{NAMESPACE, PODS, Trial, upgrade::PRODUCTION};
 use crate::{print_line, relay::SERVERS_IP};

@@ -7,13 +7,13 @@ mod traffic;
 
 use std::time::Duration;
 
+use cluster::store::{ENVIRONMENT, Link, Store};
 use harness::{
     error::{Attempt as _, Error, Result},
     objects::{Kind, text},
     report::Measured,
 };
 use serde_json::Value;
-use zen_fabric::testing::store::{ENVIRONMENT, Link, Store};
 
 pub(super) use self::autoscaling::SETTLED_AFTER;
 use self::traffic::Traffic;

@@ -3,9 +3,10 @@
 
 use std::collections::HashMap;
 
+use base::testing::seeded::Seeded;
+use cluster::samples::github_payloads;
 use harness::objects::text;
 use serde_json::Value;
-use zen_fabric::testing::{samples::github_payloads, seeded::Seeded};
 
 /// Number of different bodies. They take about 50 MB, which is more than any compression looks back.
 const BODIES: usize = 4_001;

@@ -2,8 +2,9 @@
 
 use std::io::Write as _;
 
+use base::testing::seeded::Seeded;
 use harness::{endpoints::SECRET, ledger::DeliveryId};
-use zen_fabric::{gateway::sign, testing::seeded::Seeded};
+use verify::sign;
 
 use super::payloads;
 

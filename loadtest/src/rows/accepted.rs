@@ -7,7 +7,7 @@ use harness::{
     ledger::count,
     report::{Bar, Measured, Results, format_number, percentile},
 };
-use zen_fabric::ops::samples::Samples;
+use ops::samples::Samples;
 
 use crate::{
     generator::{Requests, SendMode, Sender, Window},

@@ -4,6 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::{Json, Router, routing::post};
+use base::tasks::Tasks;
 use harness::{
     clock::{Moment, millis},
     error::{Attempt as _, Result},
@@ -12,7 +13,6 @@ use harness::{
 };
 use serde::Deserialize;
 use serde_json::json;
-use zen_fabric::ops::tasks::Tasks;
 
 use super::visible::{Arrivals, all_seen, watch};
 use crate::{

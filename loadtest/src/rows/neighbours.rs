@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use api::tenant;
 use harness::{
     endpoints::create_secret,
     error::Result,
@@ -10,8 +11,8 @@ use harness::{
     report::{Measured, Results, percentile},
 };
 use http::{Method, StatusCode};
+use ops::samples::Samples;
 use serde_json::json;
-use zen_fabric::{api::tenant, ops::samples::Samples};
 
 use crate::{
     generator::{Outcome, Requests, SendMode, Sender, Window},

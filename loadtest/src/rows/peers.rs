@@ -10,6 +10,7 @@ pub(super) mod throughput;
 use std::{any::Any, sync::Arc};
 
 use chaos::bed::forwarding::{Setup, unordered};
+use cluster::store::Traffic;
 use harness::{
     clock::millis,
     error::{Attempt as _, Result},
@@ -18,9 +19,9 @@ use harness::{
     process::{Node, cpu_of},
     receiver::{HEALTHY, Received, Receiver},
 };
+use ops::samples::Samples;
 use parking_lot::Mutex;
 use serde_json::json;
-use zen_fabric::{ops::samples::Samples, testing::store::Traffic};
 
 use self::on_jetstream::Bus;
 use super::{forward::forwarder, gateways};

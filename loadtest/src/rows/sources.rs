@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use base::tasks::Tasks;
 use futures::{StreamExt as _, TryStreamExt as _};
 use harness::{
     clock::{Moment, millis},
@@ -11,8 +12,8 @@ use harness::{
     process::memory_of,
     report::{Bar, Measured, Results},
 };
+use ops::samples::Samples;
 use serde_json::{Value, json};
-use zen_fabric::ops::{samples::Samples, tasks::Tasks};
 
 use super::visible::{Arrivals, all_seen, watch};
 use crate::rig::{Api, Bench, Rig, TIMEOUT, float};

@@ -1,6 +1,8 @@
 //! Measures the cost of verifying signatures: the same load goes to an endpoint without verification, to one that checks
 //! an HMAC of the body, and to one whose senders present a token that the gateway already knows.
 
+use api::ingestor::Auth;
+use base::time::{Clock as _, SystemClock};
 use harness::{
     endpoints::SECRET,
     error::{Attempt as _, Error, Result},
@@ -8,18 +10,9 @@ use harness::{
     report::{Measured, percentile},
 };
 use http::{Method, StatusCode, Uri};
+use ops::samples::Samples;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::ingestor::Auth,
-    gateway::{
-        sign,
-        verify::{Descriptor, Outgoing},
-    },
-    ops::{
-        samples::Samples,
-        time::{Clock as _, SystemClock},
-    },
-};
+use verify::{Descriptor, Outgoing, sign};
 
 use crate::{
     generator::{Requests, SendMode, Sender, Window},

@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use api::{Observation, annotations};
+use base::tasks::Tasks;
 use futures::StreamExt as _;
 use harness::{
     clock::{Moment, millis},
@@ -14,10 +16,6 @@ use harness::{
 };
 use kube::{Api, ResourceExt as _, runtime::watcher};
 use parking_lot::Mutex;
-use zen_fabric::{
-    api::{Observation, annotations},
-    ops::tasks::Tasks,
-};
 
 use crate::{
     generator::{SendMode, Window},

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use zen_fabric::ops::time::{Clock as _, SystemClock};
+use base::time::{Clock as _, SystemClock};
 
 static PROCESS_START: OnceLock<Instant> = OnceLock::new();
 

@@ -1,7 +1,7 @@
 //! Creates the Ingestors that receive a sender's events, and counts the Observations that came of them.
 
+use api::annotations;
 use serde_json::{Value, json};
-use zen_fabric::api::annotations;
 
 use crate::{
     error::Result,

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use zen_fabric::journal::Tally;
+use journal::Tally;
 
 use crate::ledger::{Dedup, Entry, Ledger};
 

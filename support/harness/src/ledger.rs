@@ -3,8 +3,8 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
+use base::{Bucket, IngestorUid};
 use parking_lot::Mutex;
-use zen_fabric::journal::{Bucket, IngestorUid};
 
 use crate::clock::{Moment, millis};
 

@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
+use cluster::{Process, RealCluster};
 use serde_json::Value;
-use zen_fabric::testing::cluster::{Process, RealCluster};
 
 use crate::{
     clock::Moment,

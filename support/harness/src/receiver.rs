@@ -3,11 +3,11 @@
 use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use axum::{Router, body::Bytes, extract::State};
+use base::testing::seeded::Seeded;
 use http::{HeaderMap, StatusCode};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use testbed::server::Server;
-use zen_fabric::testing::seeded::Seeded;
 
 use crate::{
     clock::Moment,

@@ -5,8 +5,8 @@ mod page;
 
 use std::collections::BTreeMap;
 
+use ops::samples::Samples;
 use serde::{Deserialize, Serialize};
-use zen_fabric::ops::samples::Samples;
 
 pub use self::{
     identity::Identity,

@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use axum::body::Bytes;
+use base::tasks::Tasks;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
 use hyper_util::{
@@ -13,7 +14,7 @@ use hyper_util::{
     rt::TokioExecutor,
 };
 use tokio::sync::Semaphore;
-use zen_fabric::{gateway::sign, ops::tasks::Tasks};
+use verify::sign;
 
 use crate::{
     clock::Moment,

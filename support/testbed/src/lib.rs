@@ -1,6 +1,6 @@
 //! What the tests, `chaos/` and `loadtest/` put around the product. All of it listens on the loopback interface.
 //!
-//! They start processes with `zen_fabric::testing::cluster::Process`, whose path is released.
+//! They start processes with `cluster::Process`, whose path is released.
 
 pub mod ports;
 pub mod proxy;

@@ -5,8 +5,8 @@ mod forwarding;
 
 use std::{collections::BTreeSet, process::Command};
 
+use base::testing::provided;
 use serde_json::{Value, json};
-use zen_fabric::testing::provided;
 
 use super::{objects::objects, render, run_with_input};
 use crate::repository::{files, read};

@@ -3,8 +3,8 @@
 
 use std::{fs, process::Command};
 
+use cluster::{RealCluster, Tool, User, find_tool};
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::{RealCluster, Tool, User, find_tool};
 
 use super::{
     charts,

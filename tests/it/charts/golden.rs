@@ -6,7 +6,7 @@ use std::{
     path::PathBuf,
 };
 
-use zen_fabric::testing::provided;
+use base::testing::provided;
 
 use super::{
     Charts, charts,

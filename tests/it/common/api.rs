@@ -10,7 +10,10 @@ use std::{
     task::{Context, Poll},
 };
 
+use api::{Ingestor, crds};
+use base::{IngestorUid, tasks::Tasks, time::SystemClock};
 use bytes::Bytes;
+use embedded::{Options, Server};
 use http_body::Frame;
 use k8s_openapi::{NamespaceResourceScope, api::core::v1::Namespace};
 use kube::{
@@ -23,12 +26,6 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tower::BoxError;
-use zen_fabric::{
-    api::{Ingestor, crds},
-    embedded::{Options, Server},
-    journal::IngestorUid,
-    ops::{tasks::Tasks, time::SystemClock},
-};
 
 use crate::command::{Output, zen_fabric_with};
 

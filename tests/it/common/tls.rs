@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use peer::{Credentials, Files, PeerIdentity, Role, ca::Dev};
 use prometheus::Registry;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, Issuer, KeyPair};
 use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use tempfile::TempDir;
 use tokio_rustls::TlsAcceptor;
-use zen_fabric::peer::{Credentials, Files, PeerIdentity, Role, ca::Dev};
 
 /// A certificate authority for gateways and cores, in a folder of its own.
 #[derive(Debug)]

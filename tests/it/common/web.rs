@@ -9,7 +9,7 @@ use hyper_util::{
     rt::TokioExecutor,
 };
 use serde_json::Value;
-use zen_fabric::gateway::sign;
+use verify::sign;
 
 use crate::common::assert_matches;
 

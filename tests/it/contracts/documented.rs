@@ -3,11 +3,9 @@
 
 use std::sync::LazyLock;
 
+use api::{OBSERVATION_SCHEMA, observation_schema};
 use serde_json::Value;
-use zen_fabric::{
-    api::{OBSERVATION_SCHEMA, observation_schema},
-    cli::openapi,
-};
+use zen_fabric::cli::openapi;
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi::document);
 

@@ -6,16 +6,14 @@ mod settings;
 
 use std::{collections::BTreeSet, io::ErrorKind, net::TcpListener, time::Duration};
 
+use api::{Destination, Ingestor, ingestor::ForwardStatus};
+use cluster::brokers::{Broker, Certificates, Kind, Mode, PASSWORD, Stored, Topic};
 use http::Request;
 use http_body_util::Full;
 use k8s_openapi::api::core::v1::Secret;
 use kube::Api;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zen_fabric::{
-    api::{Destination, Ingestor, ingestor::ForwardStatus},
-    testing::brokers::{Broker, Certificates, Kind, Mode, PASSWORD, Stored, Topic},
-};
 
 use super::dev::{Dev, Sender};
 use crate::{

@@ -2,13 +2,11 @@
 
 use std::{env, os::unix::fs::symlink, path::Path, process::Command};
 
+use base::testing::provided;
+use cluster::{RealCluster, User, samples};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use testbed::recorder::Recorder;
-use zen_fabric::testing::{
-    cluster::{RealCluster, User},
-    provided, samples,
-};
 
 use super::dev::Dev;
 use crate::common::{assert_contains, eventually, stdout_of};

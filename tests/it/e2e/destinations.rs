@@ -2,6 +2,7 @@
 
 mod when;
 
+use api::{Destination, DestinationStatus, Ingestor, Observation};
 use http::{HeaderMap, Request, StatusCode};
 use http_body_util::Full;
 use k8s_openapi::api::{
@@ -11,7 +12,6 @@ use k8s_openapi::api::{
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 use testbed::recorder::Recorder;
-use zen_fabric::api::{Destination, DestinationStatus, Ingestor, Observation};
 
 use super::dev::{Dev, Sender, found};
 use crate::{

@@ -7,12 +7,12 @@ use std::{
     process::Command,
 };
 
+use api::{Ingestor, Observation};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, config::Kubeconfig};
 use rustix::process::Signal;
 use serde::Deserialize;
 use tempfile::TempDir;
-use zen_fabric::api::{Ingestor, Observation};
 
 use super::process::{Process, send_signal};
 use crate::{

@@ -3,20 +3,18 @@
 
 use std::{collections::BTreeSet, process::Command};
 
+use api::{Ingestor, Observation};
+use base::{
+    testing::provided,
+    time::{Clock as _, SystemClock},
+};
+use cluster::samples::{self, Event};
 use http::{Request, StatusCode};
 use http_body_util::Full;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt as _};
 use rand::{SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{Ingestor, Observation},
-    ops::time::{Clock as _, SystemClock},
-    testing::{
-        provided,
-        samples::{self, Event},
-    },
-};
 
 use super::dev::Dev;
 use crate::{

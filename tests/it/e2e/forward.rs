@@ -32,6 +32,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use api::{Destination, Ingestor, IngestorStatus, ingestor::ForwardStatus};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use http::{HeaderMap, Request, StatusCode};
@@ -41,14 +42,11 @@ use kube::{
     Api,
     api::{Patch, PatchParams},
 };
+use ops::admin::token::PAGE_FILE;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testbed::recorder::Recorder;
-use zen_fabric::{
-    api::{Destination, Ingestor, IngestorStatus, ingestor::ForwardStatus},
-    gateway::sign,
-    ops::admin::token::PAGE_FILE,
-};
+use verify::sign;
 
 use super::dev::{Dev, Sender, found};
 use crate::{
@@ -397,7 +395,7 @@ async fn the_request_arrives_as_it_came_and_makes_no_observation() {
     let status = shop.until_destination("billing", "AsExpected", 1).await;
     assert_contains(&service.url, status["to"].as_str().unwrap());
     assert!(
-        shop.api::<zen_fabric::api::Observation>()
+        shop.api::<api::Observation>()
             .await
             .items()
             .await
@@ -417,7 +415,7 @@ async fn a_third_output_lowers_the_largest_body_and_the_status_says_so() {
         "bodies above 22369621 bytes get 413",
     );
     let ingestor = shop.api::<Ingestor>().await.get("hook").await.unwrap();
-    let endpoint = zen_fabric::gateway::routes::Endpoint::of(&ingestor).unwrap();
+    let endpoint = endpoint::routes::Endpoint::of(&ingestor).unwrap();
     assert_eq!(endpoint.max_body, 22_369_621);
 }
 
@@ -454,7 +452,7 @@ async fn when_chooses_for_each_destination_and_observations_go_on() {
         &message,
         "`when` of the Destination paid failed, so it doesn't get the event",
     );
-    let observations = shop.api::<zen_fabric::api::Observation>().await;
+    let observations = shop.api::<api::Observation>().await;
     eventually("all are Observations", async || {
         observations.items().await.len() == 3
     })

@@ -9,12 +9,12 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 
+use api::Ingestor;
 use futures::future::join_all;
 use http::Request;
 use http_body_util::Full;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use zen_fabric::api::Ingestor;
 
 use super::process::{Installation, Process, reserved_port, send_signal};
 use crate::{

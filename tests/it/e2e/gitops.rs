@@ -2,12 +2,10 @@
 
 use std::{fs, process::Command};
 
+use base::testing::provided;
+use cluster::{Options, RealCluster, Tool, User, find_tool};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zen_fabric::testing::{
-    cluster::{Options, RealCluster, Tool, User, find_tool},
-    provided,
-};
 
 use super::process::{Installation, closed_port};
 use crate::{

@@ -3,14 +3,14 @@
 
 use std::fs;
 
+use base::{
+    Millis,
+    time::{Clock as _, SystemClock},
+};
 use k8s_openapi::api::core::v1::Secret;
+use peer::{PeerIdentity, Role, ca::Authority};
 use rustix::process::Signal;
 use serde_json::Value;
-use zen_fabric::{
-    journal::Millis,
-    ops::time::{Clock as _, SystemClock},
-    peer::{PeerIdentity, Role, ca::Authority},
-};
 
 use super::{
     dev::Dev,

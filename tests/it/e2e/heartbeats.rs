@@ -1,9 +1,9 @@
 //! Tests requests without a body, by which a job says that it has run.
 
+use api::Ingestor;
 use http::Request;
 use http_body_util::Full;
 use serde_json::json;
-use zen_fabric::api::Ingestor;
 
 use super::dev::{Dev, Sender, found};
 use crate::common::api::{create, ingestor_manifest};

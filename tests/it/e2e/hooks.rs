@@ -12,7 +12,12 @@ use std::{
     },
 };
 
+use api::{
+    Destination, Ingestor, Observation,
+    ingestor::HookProvider::{self, Gitea, Github, Gitlab},
+};
 use axum::{Router, body::Body, response::IntoResponse as _};
+use base::time::SystemClock;
 use bytes::Bytes;
 use http::{HeaderMap, Request, Uri};
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Condition};
@@ -20,14 +25,7 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
-use zen_fabric::{
-    api::{
-        Destination, Ingestor, Observation,
-        ingestor::HookProvider::{self, Gitea, Github, Gitlab},
-    },
-    gateway::sign,
-    ops::time::SystemClock,
-};
+use verify::sign;
 
 use super::dev::{Dev, Sender, found};
 use crate::{

@@ -2,14 +2,12 @@
 
 use std::{fs, path::Path};
 
+use api::{Destination, Ingestor, IngestorStatus, RemediationRule};
+use cluster::samples;
 use http::Request;
 use http_body_util::Full;
+use ops::admin::token::PAGE_FILE;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{Destination, Ingestor, IngestorStatus, RemediationRule},
-    ops::admin::token::PAGE_FILE,
-    testing::samples,
-};
 
 use super::dev::{Dev, Sender, found};
 use crate::common::{

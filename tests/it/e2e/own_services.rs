@@ -1,12 +1,10 @@
 //! Tests `--deliver-to-own-services` with the Services of a real API server. No event is sent, so no name is resolved.
 
+use api::{Destination, Ingestor};
+use cluster::{RealCluster, User};
 use k8s_openapi::api::core::v1::Service;
 use kube::{Api, Client};
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{Destination, Ingestor},
-    testing::cluster::{RealCluster, User},
-};
 
 use super::process::Installation;
 use crate::common::{

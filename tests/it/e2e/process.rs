@@ -12,7 +12,6 @@ use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tempfile::TempDir;
-use zen_fabric::testing::cluster;
 
 use crate::{
     command::{Output, zen_fabric},

@@ -2,7 +2,8 @@
 
 use std::{env, os::unix::fs::symlink, process::Command};
 
-use zen_fabric::testing::{provided, samples};
+use base::testing::provided;
+use cluster::samples;
 
 use super::dev::Dev;
 use crate::common::stdout_of;

@@ -7,10 +7,10 @@ mod failover;
 
 use std::{fs, path::Path};
 
+use api::{Ingestor, Observation, annotations::EVENT_ID};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
-use zen_fabric::api::{Ingestor, Observation, annotations::EVENT_ID};
 
 use super::{dev::Dev, process::closed_port};
 use crate::{

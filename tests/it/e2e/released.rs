@@ -19,10 +19,23 @@ use std::{
     time::Duration,
 };
 
+use api::{Destination, Ingestor, Observation, annotations::INGESTOR_UID};
+use base::{
+    IngestorUid, Letter, Millis,
+    tasks::Tasks,
+    testing::clock::ManualClock,
+    time::{Clock as _, SystemClock},
+};
 use futures::{FutureExt as _, future::BoxFuture};
 use history::{History, Placement, Removal};
 use http::StatusCode;
+use journal::{
+    Journal,
+    facts::{FactSource, HistoryState, IngestorState},
+    wal::{Options, Wal},
+};
 use kube::{Api, ResourceExt as _};
+use ops::admin::history::{Delivery, Outcome, SearchRequest};
 use serde_json::{Value, json};
 use store::{
     HeldJournal, Keeper, RunningJournal,
@@ -30,20 +43,6 @@ use store::{
 };
 use testbed::recorder::Recorder;
 use tokio::sync::{mpsc, watch};
-use zen_fabric::{
-    api::{Destination, Ingestor, Observation, annotations::INGESTOR_UID},
-    journal::{
-        IngestorUid, Journal, Letter, Millis,
-        facts::{FactSource, HistoryState, IngestorState},
-        wal::{Options, Wal},
-    },
-    ops::{
-        admin::history::{Delivery, Outcome, SearchRequest},
-        tasks::Tasks,
-        time::{Clock as _, SystemClock},
-    },
-    testing::clock::ManualClock,
-};
 
 use super::{dev::Dev, process::wrong_clock};
 use crate::common::{api::ApiExt as _, eventually, root, stdout_of, until};

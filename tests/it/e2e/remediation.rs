@@ -1,11 +1,9 @@
 //! Tests remediations (approved changes of objects) in `zen-fabric dev`, as a new user sees them.
 
+use api::{RemediationRule, ZenAgentRemediation, remediation::Phase};
+use cluster::samples;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::{RemediationRule, ZenAgentRemediation, remediation::Phase},
-    testing::samples,
-};
 
 use super::dev::Dev;
 use crate::common::{api::ApiExt as _, assert_contains, eventually};

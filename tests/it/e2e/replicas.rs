@@ -3,12 +3,12 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use api::Observation;
 use http::StatusCode;
 use kube::ResourceExt as _;
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
-use zen_fabric::api::Observation;
 
 use super::{
     dev::{Child, Dev},

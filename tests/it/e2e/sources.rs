@@ -1,6 +1,6 @@
 //! Tests the first steps of a new user with an Ingestor that watches objects.
 
-use zen_fabric::testing::provided;
+use base::testing::provided;
 
 use super::dev::Dev;
 use crate::{

@@ -13,7 +13,7 @@ mod store;
 mod verbs;
 mod world;
 
-use zen_fabric::testing::store::Store;
+use cluster::store::Store;
 
 use self::world::World;
 

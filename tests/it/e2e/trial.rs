@@ -2,19 +2,14 @@
 
 use std::{fs, path::Path};
 
+use api::{Ingestor, RemediationRule, ZenAgentRemediation};
+use cluster::{Options, RealCluster, User, samples};
 use http::StatusCode;
 use k8s_openapi::api::{core::v1::ConfigMap, rbac::v1::ClusterRoleBinding};
 use kube::Api;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use testbed::recorder::Recorder;
-use zen_fabric::{
-    api::{Ingestor, RemediationRule, ZenAgentRemediation},
-    testing::{
-        cluster::{Options, RealCluster, User},
-        samples,
-    },
-};
 
 use super::{
     dev::Dev,

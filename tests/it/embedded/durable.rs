@@ -2,6 +2,8 @@
 
 use std::{collections::BTreeSet, path::Path};
 
+use base::{tasks::Tasks, time::SystemClock};
+use embedded::{Error, Handle, Options, Server};
 use futures::StreamExt as _;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
@@ -11,10 +13,6 @@ use kube::{
 };
 use serde_json::json;
 use tempfile::tempdir;
-use zen_fabric::{
-    embedded::{Error, Handle, Options, Server},
-    ops::{tasks::Tasks, time::SystemClock},
-};
 
 use super::{config_map, status_of};
 use crate::common::{PATIENCE, api::ApiExt as _, assert_contains};

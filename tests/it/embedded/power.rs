@@ -7,6 +7,15 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use base::{
+    tasks::Tasks,
+    testing::{
+        disk::{Faults, SimDisk},
+        seeded::Seeded,
+    },
+    time::SystemClock,
+};
+use embedded::{Error, Handle, LogMistake, LogSettings, Server};
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::{
@@ -14,14 +23,6 @@ use kube::{
     api::{ListParams, PostParams},
 };
 use serde_json::json;
-use zen_fabric::{
-    embedded::{Error, Handle, LogMistake, LogSettings, Server},
-    ops::{tasks::Tasks, time::SystemClock},
-    testing::{
-        disk::{Faults, SimDisk},
-        seeded::Seeded,
-    },
-};
 
 use crate::common::{PATIENCE, until};
 

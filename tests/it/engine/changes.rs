@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
+use embedded::faults::{Fault, RequestMatcher, Verb};
+use engine::start::Handle;
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    embedded::faults::{Fault, RequestMatcher, Verb},
-    engine::start::Handle,
-};
 
 use super::rig::Rig;
 use crate::common::api::ApiExt as _;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use api::Observation;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::api::Observation;
 
 use super::{
     gateways::Gateways,

@@ -8,7 +8,10 @@ use std::{
     time::Duration,
 };
 
+use base::IngestorUid;
+use embedded::faults::{Fault, Verb};
 use futures::{FutureExt as _, StreamExt as _, future::join_all};
+use journal::Journal as _;
 use kube::{
     ResourceExt as _,
     api::{WatchEvent, WatchParams},
@@ -17,10 +20,6 @@ use serde_json::json;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep},
-};
-use zen_fabric::{
-    embedded::faults::{Fault, Verb},
-    journal::{IngestorUid, Journal as _},
 };
 
 use super::{

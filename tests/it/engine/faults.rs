@@ -3,16 +3,15 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use api::annotations;
+use base::{IngestorUid, Millis};
+use embedded::faults::{Fault, Verb};
+use engine::start::Handle;
+use journal::{Journal as _, Tally};
 use kube::ResourceExt as _;
 use proptest::{prelude::*, sample::select};
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::annotations,
-    embedded::faults::{Fault, Verb},
-    engine::start::Handle,
-    journal::{IngestorUid, Journal as _, Millis, Tally},
-};
 
 use super::rig::{Rig, event, observations};
 use crate::common::{

@@ -3,7 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use api::{Ingestor, IngestorStatus, Owner, annotations};
+use base::{Bucket, Epoch, IngestorUid, SpecDigest};
+use embedded::faults::{Fault, RequestMatcher, Verb};
 use futures::{StreamExt as _, future::join_all};
+use journal::Journal as _;
 use k8s_openapi::api::events::v1::Event;
 use kube::{
     ResourceExt as _,
@@ -11,11 +15,6 @@ use kube::{
 };
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::{Ingestor, IngestorStatus, Owner, SpecDigest, annotations},
-    embedded::faults::{Fault, RequestMatcher, Verb},
-    journal::{Bucket, Epoch, IngestorUid, Journal as _},
-};
 
 use super::{
     replica::Replica,

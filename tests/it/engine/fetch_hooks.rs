@@ -2,10 +2,9 @@
 
 use std::{fmt, future::ready, sync::Arc};
 
+use base::{Holder, IngestorUid, Position};
 use futures::{FutureExt as _, future::BoxFuture};
-use zen_fabric::journal::{
-    Fetched, Holder, IngestorUid, Position, Source, SubscriptionError, wal::Wal,
-};
+use journal::{Fetched, Source, SubscriptionError, wal::Wal};
 
 use super::rig::local;
 use crate::interceptor::{Call, Interceptor, intercept};

@@ -2,16 +2,14 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use api::Observation;
+use embedded::faults::{Fault, RequestMatcher, Verb};
+use engine::start::Handle;
+use journal::Local;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::Observation,
-    embedded::faults::{Fault, RequestMatcher, Verb},
-    engine::start::Handle,
-    journal::Local,
-};
 
 use super::{
     rig::{Rig, ends, observations, within},

@@ -2,14 +2,12 @@
 
 use std::{ops::Deref, sync::Arc};
 
+use api::Ingestor;
+use base::{Bucket, Event, IngestorUid, time::Clock as _};
+use engine::start::Handle;
 use futures::future::join_all;
+use journal::{Journal as _, Tally, wal::Wal};
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::Ingestor,
-    engine::start::Handle,
-    journal::{Bucket, Event, IngestorUid, Journal as _, Tally, wal::Wal},
-    ops::time::Clock as _,
-};
 
 use super::{
     link::Link,

@@ -2,16 +2,14 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::time::Clock as _;
+use journal::{
+    Journal, Local,
+    facts::{ForwardProblem, ForwardState, IngestorState},
+};
+use resources::status::{Target, abandon};
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    journal::{
-        Journal, Local,
-        facts::{ForwardProblem, ForwardState, IngestorState},
-    },
-    kube::status::{Target, abandon},
-    ops::time::Clock as _,
-};
 
 use super::{
     gateways::Gateways,

@@ -5,8 +5,8 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
+use journal::Journal as _;
 use serde_json::{Value, json};
-use zen_fabric::journal::Journal as _;
 
 use super::{
     fetch_hooks::tapped,

@@ -6,8 +6,8 @@ use std::{
 };
 
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
+use journal::{Source, SubscriptionError};
 use tokio::{sync::watch, time::sleep};
-use zen_fabric::journal::{Source, SubscriptionError};
 
 use crate::interceptor::{Call, Interceptor, intercept};
 

@@ -2,12 +2,10 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use api::{Ingestor, Observation};
+use base::time::Clock as _;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::{
-    api::{Ingestor, Observation},
-    ops::time::Clock as _,
-};
 
 use super::{pods::Pods, rig::Rig};
 use crate::common::api::uid_of;

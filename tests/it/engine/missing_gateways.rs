@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
+use api::{IngestorStatus, ingestor::Missing};
+use engine::start::Handle;
+use resources::status::{Target, abandon};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::{IngestorStatus, ingestor::Missing},
-    engine::start::Handle,
-    kube::status::{Target, abandon},
-};
 
 use super::{
     gateways::Gateways,

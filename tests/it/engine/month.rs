@@ -5,16 +5,13 @@ use std::{
     time::Duration,
 };
 
+use api::RemediationRule;
+use base::{IngestorUid, SpecDigest, testing::seeded::Seeded};
+use engine::start::Handle;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::{
-    api::{RemediationRule, SpecDigest},
-    engine::start::Handle,
-    journal::IngestorUid,
-    testing::seeded::Seeded,
-};
 
 use super::{
     findings::{DAY, open, report, scanner},

@@ -3,15 +3,13 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use api::{DecisionSpec, Ingestor, Observation};
+use engine::start::Handle;
+use journal::Journal as _;
 use kube::{Api, ResourceExt as _};
+use resources::observation_limit::DecisionLease;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::{DecisionSpec, Ingestor, Observation},
-    engine::start::Handle,
-    journal::Journal as _,
-    kube::observation_limit::DecisionLease,
-};
 
 use super::rig::{Rig, within};
 use crate::common::{

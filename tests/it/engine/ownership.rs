@@ -2,14 +2,13 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use base::{BUCKETS, Bucket, Epoch};
+use embedded::faults::{Fault, Verb};
+use engine::start::Notice;
 use futures::future::join;
+use journal::Journal as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
-use zen_fabric::{
-    embedded::faults::{Fault, Verb},
-    engine::start::Notice,
-    journal::{BUCKETS, Bucket, Epoch, Journal as _},
-};
 
 use super::{
     gateways::Gateways,

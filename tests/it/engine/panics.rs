@@ -8,8 +8,9 @@ use std::{
     time::Duration,
 };
 
+use base::IngestorUid;
+use journal::{Journal as _, Source};
 use serde_json::json;
-use zen_fabric::journal::{IngestorUid, Journal as _, Source};
 
 use super::{fetch_hooks::tapped, rig::Rig};
 use crate::common::api::uid_of;

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use base::Millis;
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::{Request, Response};
@@ -19,7 +20,6 @@ use tokio::{
     sync::mpsc::{UnboundedSender, unbounded_channel},
     time::sleep,
 };
-use zen_fabric::journal::Millis;
 
 /// Body of the simulated API server's answer: complete, or a stream of lines.
 type Content = UnsyncBoxBody<Bytes, tower::BoxError>;

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use api::Ingestor;
+use embedded::faults::Fault;
+use engine::start::Handle;
 use futures::future::join_all;
+use journal::Journal as _;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::{
-    api::Ingestor, embedded::faults::Fault, engine::start::Handle, journal::Journal as _,
-};
 
 use super::{gateways::Gateways, link::State, rig::Rig, specs::dropping_all};
 use crate::common::api::{ApiExt as _, uid_of};

@@ -3,13 +3,11 @@
 
 use std::time::Duration;
 
+use embedded::faults::{Fault, Verb};
+use journal::Journal as _;
 use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::{
-    embedded::faults::{Fault, Verb},
-    journal::Journal as _,
-};
 
 use super::{
     rig::{Rig, ends, observations},

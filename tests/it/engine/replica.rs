@@ -2,11 +2,9 @@
 
 use std::{collections::VecDeque, time::Duration};
 
+use base::{BUCKETS, Bucket, Epoch, Holder};
+use engine::start::{Handle, Notice};
 use tokio::sync::mpsc;
-use zen_fabric::{
-    engine::start::{Handle, Notice},
-    journal::{BUCKETS, Bucket, Epoch, Holder},
-};
 
 use super::rig::{PATIENCE, Rig};
 

@@ -2,16 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
+use api::{Observation, annotations};
+use base::{Millis, testing::clock::RuntimeClock, time::Clock as _};
+use embedded::faults::{Fault, Verb};
+use journal::Journal as _;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::{Observation, annotations},
-    embedded::faults::{Fault, Verb},
-    journal::{Journal as _, Millis},
-    ops::time::Clock as _,
-    testing::clock::RuntimeClock,
-};
 
 use super::{
     rig::{Rig, observations},

@@ -11,32 +11,35 @@ use std::{
     time::Duration,
 };
 
-use futures::future::join_all;
-use k8s_openapi::{api::core::v1::Namespace, apimachinery::pkg::apis::meta::v1::Condition};
-use kube::{Api, Client, ResourceExt as _};
-use prometheus::Registry;
-use serde_json::{Value, json};
-use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
-use zen_fabric::{
-    api::{DecisionSpec, Ingestor, IngestorStatus, Observation, SpecDigest},
-    embedded::{
-        Faults, Handle as Server, Server as Embedded,
-        faults::{Fault, RequestMatcher, Verb},
-    },
-    engine::start::{Engine, Handle, Options, Ports},
-    journal::{
-        Event, IngestorUid, Journal, Local, Millis, Source, Tally,
-        wal::{self, Wal},
-    },
-    kube::observation_limit::DecisionLease,
-    ops::{ready::Readiness, tasks::Tasks, time::Clock},
+use api::{DecisionSpec, Ingestor, IngestorStatus, Observation};
+use base::{
+    Event, IngestorUid, Millis, SpecDigest,
+    tasks::Tasks,
     testing::{
         clock::RuntimeClock,
         disk::{Faults as DiskFaults, SimDisk},
         seeded::Seeded,
     },
+    time::Clock,
 };
+use embedded::{
+    Faults, Handle as Server, Server as Embedded,
+    faults::{Fault, RequestMatcher, Verb},
+};
+use engine::start::{Engine, Handle, Options, Ports};
+use futures::future::join_all;
+use journal::{
+    Journal, Local, Source, Tally,
+    wal::{self, Wal},
+};
+use k8s_openapi::{api::core::v1::Namespace, apimachinery::pkg::apis::meta::v1::Condition};
+use kube::{Api, Client, ResourceExt as _};
+use ops::ready::Readiness;
+use prometheus::Registry;
+use resources::observation_limit::DecisionLease;
+use serde_json::{Value, json};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 
 use crate::common::{
     self,
@@ -258,7 +261,7 @@ impl Rig {
 
     /// Returns the value of a series, given with its labels, of the engine that was started last.
     pub(super) fn metric(&self, series: &str) -> Option<String> {
-        let text = zen_fabric::ops::metrics::text(&self.registry).unwrap();
+        let text = ops::metrics::text(&self.registry).unwrap();
         let text = String::from_utf8(text).unwrap();
         let mut lines = text.lines();
         let value = lines.find_map(|line| line.strip_prefix(series)?.strip_prefix(' '));

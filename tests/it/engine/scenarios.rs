@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use api::IngestorStatus;
+use embedded::faults::Fault;
 use futures::future::join_all;
+use journal::Journal as _;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::{api::IngestorStatus, embedded::faults::Fault, journal::Journal as _};
 
 use super::{
     rig::{Rig, ends, within},

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use base::time::Clock as _;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::ops::time::Clock as _;
 
 use super::rig::Rig;
 

@@ -6,16 +6,14 @@ use std::{
     time::Duration,
 };
 
+use api::{IngestorStatus, Observation, ingestor::Followed};
+use base::IngestorUid;
+use embedded::faults::{Fault, RequestMatcher, Verb};
+use engine::start::Handle;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use zen_fabric::{
-    api::{IngestorStatus, Observation, ingestor::Followed},
-    embedded::faults::{Fault, RequestMatcher, Verb},
-    engine::start::Handle,
-    journal::IngestorUid,
-};
 
 use super::{
     gateways::Gateways,

@@ -1,10 +1,9 @@
 //! Tests that events of a deleted namespace create no Observations in a new namespace with the same name.
 
+use base::IngestorUid;
+use embedded::faults::{Fault, RequestMatcher, Verb};
+use journal::Journal as _;
 use serde_json::json;
-use zen_fabric::{
-    embedded::faults::{Fault, RequestMatcher, Verb},
-    journal::{IngestorUid, Journal as _},
-};
 
 use super::rig::{Rig, observations};
 

@@ -2,16 +2,12 @@
 
 use std::time::Duration;
 
+use base::{Millis, testing::seeded::Seeded, time::Clock as _};
+use embedded::faults::{Fault, Verb};
+use engine::start::Handle;
 use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::sleep;
-use zen_fabric::{
-    embedded::faults::{Fault, Verb},
-    engine::start::Handle,
-    journal::Millis,
-    ops::time::Clock as _,
-    testing::seeded::Seeded,
-};
 
 use super::{gateways::Gateways, rig::observations};
 

@@ -7,15 +7,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base::{BUCKETS, Bucket, Epoch};
+use coordination::{names::Holder, port::Input};
+use fleet::{Handle, Work};
 use futures::future::BoxFuture;
-use zen_fabric::{
-    coordination::{
-        edge::{Handle, Work},
-        names::Holder,
-        port::Input,
-    },
-    journal::{BUCKETS, Bucket, Epoch},
-};
 
 /// Time that the simulated workers need to finish their work on a bucket.
 const FINISHING: Duration = Duration::from_millis(3);

@@ -3,9 +3,11 @@
 
 use std::time::Duration;
 
+use api::ShardMap;
+use base::Epoch;
+use coordination::port::Input;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, ResourceExt as _};
-use zen_fabric::{api::ShardMap, coordination::port::Input, journal::Epoch};
 
 use super::world::Fleet;
 use crate::common::{api::ApiExt as _, eventually};

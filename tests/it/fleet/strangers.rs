@@ -2,14 +2,10 @@
 //! have no effect.
 
 use futures::{StreamExt as _, stream};
+use peer::{ExpectedPeer, Role};
+use proto::fleet::{self, Frame, frame::Kind, peer_client::PeerClient};
 use tonic::Code;
-use zen_fabric::{
-    coordination::wire::{
-        message::{Hello, MAX_FRAME_BYTES},
-        proto::{self, Frame, frame::Kind, peer_client::PeerClient},
-    },
-    peer::{self, ExpectedPeer, Role},
-};
+use wire::message::{Hello, MAX_FRAME_BYTES};
 
 use super::world::Fleet;
 
@@ -68,18 +64,18 @@ async fn bad_messages_are_refused() {
     assert_eq!(core.counter("fleet_peer_bytes_total", ""), 0);
 
     let greeted = |kind| vec![hello("calm", "core-0", 1), kind];
-    let released = proto::Released {
+    let released = fleet::Released {
         buckets: vec![4_000],
         epochs: vec![1],
         version: 1,
     };
-    let body = Some(proto::message::Body::Released(released));
-    let unknown_bucket = Kind::Message(proto::Message { version: 1, body });
+    let body = Some(fleet::message::Body::Released(released));
+    let unknown_bucket = Kind::Message(fleet::Message { version: 1, body });
     let cases = [
         ("fleet", vec![hello("other", "core-0", 1)]),
         ("protocol", vec![hello("calm", "core-0", 3)]),
         ("name", vec![hello("calm", "core-1", 1)]),
-        ("malformed", vec![Kind::Hello(proto::Hello::default())]),
+        ("malformed", vec![Kind::Hello(fleet::Hello::default())]),
         ("malformed", vec![Kind::Gossip(vec![1, 2, 3])]),
         ("malformed", greeted(unknown_bucket)),
         ("malformed", greeted(Kind::Gossip(vec![0xff; 100]))),

@@ -7,24 +7,17 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base::{BUCKETS, Epoch, tasks::Tasks, time::SystemClock};
+use coordination::{
+    assign::assign, message::PROTOCOL, names::PodName, port::Input, replica::Me, timing::Timing,
+};
+use embedded::Server;
+use fleet::{self as edge, Handle, Options, Ports, snapshot::Snapshot};
+use ops::threads;
 use prometheus::Registry;
 use testbed::proxy::Proxy;
 use tokio::{net::TcpListener, runtime::Runtime};
-use zen_fabric::{
-    coordination::{
-        assign::assign,
-        edge::{self, Handle, Options, Ports, snapshot::Snapshot},
-        message::PROTOCOL,
-        names::PodName,
-        port::Input,
-        replica::Me,
-        timing::Timing,
-        wire::FleetNames,
-    },
-    embedded::{self, Server},
-    journal::{BUCKETS, Epoch},
-    ops::{tasks::Tasks, threads, time::SystemClock},
-};
+use wire::FleetNames;
 
 use super::log::{Log, Workers};
 use crate::common::{

@@ -1,8 +1,8 @@
 //! Tests each kind of wrong webhook request over HTTP/1.1 and HTTP/2. It gets the documented status and a problem
 //! document, and the journal stores nothing.
 
+use base::IngestorUid;
 use serde_json::json;
-use zen_fabric::journal::IngestorUid;
 
 use super::{
     http2::{self, Sender},

@@ -2,8 +2,8 @@
 //! a proxy that ends TLS.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use gateway::Options;
 use serde_json::{Value, json};
-use zen_fabric::gateway::Options;
 
 use super::{
     tls::{Identity, Tls},

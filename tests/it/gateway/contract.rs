@@ -1,8 +1,8 @@
 //! Tests the documented rules for webhook requests one by one. A wrong request gets a problem document
 //! (`application/problem+json`), and nothing of it reaches the journal.
 
+use journal::wal;
 use serde_json::json;
-use zen_fabric::journal::wal;
 
 use super::world::{SECRET, World, github, github_with, loopback, sign, text_body};
 use crate::common::{assert_contains, web::Answer};

@@ -2,6 +2,17 @@
 
 use std::sync::Arc;
 
+use api::{DecisionSpec, Ingestor};
+use base::{
+    IngestorUid,
+    testing::disk::{Faults, SimDisk},
+    time::SystemClock,
+};
+use gateway::Options;
+use journal::{
+    Journal,
+    wal::{self, Wal},
+};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
     Api, ResourceExt as _,
@@ -9,16 +20,6 @@ use kube::{
     core::{ApiResource, DynamicObject},
 };
 use serde_json::json;
-use zen_fabric::{
-    api::{DecisionSpec, Ingestor},
-    gateway::Options,
-    journal::{
-        IngestorUid, Journal,
-        wal::{self, Wal},
-    },
-    ops::time::SystemClock,
-    testing::disk::{Faults, SimDisk},
-};
 
 use super::world::{BODY, World, github, ingestor, loopback};
 use crate::common::{api::ApiExt as _, until};

@@ -5,18 +5,16 @@ use std::{
     time::Duration,
 };
 
+use api::Destination;
+use base::{tasks::Tasks, testing::disk::SimDisk};
+use gateway::{Gateway, PreparedGateway, Surroundings};
+use journal::{
+    Journal as _,
+    wal::{self, Wal},
+};
+use ops::ready::Readiness;
 use serde_json::json;
 use testbed::recorder::Recorder;
-use zen_fabric::{
-    api::Destination,
-    gateway::{Gateway, PreparedGateway, Surroundings},
-    journal::{
-        Journal as _,
-        wal::{self, Wal},
-    },
-    ops::{ready::Readiness, tasks::Tasks},
-    testing::disk::SimDisk,
-};
 
 use super::world::{BODY, World, loopback};
 use crate::common::{PATIENCE, api::ApiExt as _, until};

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use gateway::GATE;
+use ops::ready::Readiness;
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
 };
-use zen_fabric::{gateway::GATE, ops::ready::Readiness};
 
 use super::{
     http2::{Sender, delivery},

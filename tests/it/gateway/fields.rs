@@ -1,7 +1,7 @@
 //! Tests that each field of an Ingestor's `webhook` changes the gateway's behavior as documented.
 
+use journal::facts::IngestorState;
 use serde_json::json;
-use zen_fabric::journal::facts::IngestorState;
 
 use super::world::{BODY, World, request};
 

@@ -2,8 +2,9 @@
 
 use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
+use base::testing::provided;
 use serde_json::{Value, json};
-use zen_fabric::{cli::openapi, testing::provided};
+use zen_fabric::cli::openapi;
 
 use super::world::World;
 use crate::common::stdout_of;

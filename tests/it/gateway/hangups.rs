@@ -1,7 +1,7 @@
 //! Tests webhook senders that close the connection before the journal has stored their event.
 
+use base::IngestorUid;
 use futures::{FutureExt as _, future::BoxFuture};
-use zen_fabric::journal::IngestorUid;
 
 use super::{
     http2::{Sender, delivery},

@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use base::time::{Clock as _, SystemClock};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use http::Request;
@@ -19,7 +20,6 @@ use hyper::{
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde_json::json;
-use zen_fabric::ops::time::{Clock as _, SystemClock};
 
 use super::{
     raw_http2::{HEADERS, RawHttp2},

@@ -8,13 +8,13 @@ use std::{
 };
 
 use futures::future::BoxFuture;
+use gateway::Options;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpListener,
     task::JoinHandle,
 };
 use tokio_rustls::TlsAcceptor;
-use zen_fabric::gateway::Options;
 
 use super::world::loopback;
 use crate::common::tls::tls_acceptor;

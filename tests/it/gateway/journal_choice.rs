@@ -5,20 +5,19 @@ use std::sync::{
     atomic::{AtomicBool, Ordering::Relaxed},
 };
 
-use base::condition::Condition;
+use base::{IngestorUid, condition::Condition, testing::disk::SimDisk, time::SystemClock};
 use config::StoreMode;
-use gateway::journals::{JournalChoice, StoredJournal};
+use gateway::{
+    Gateway, Handle, PreparedGateway, Surroundings,
+    journals::{JournalChoice, StoredJournal},
+};
+use journal::{
+    Journal as _,
+    wal::{self, Wal},
+};
+use ops::ready::Readiness;
 use serde_json::json;
 use tempfile::TempDir;
-use zen_fabric::{
-    gateway::{Gateway, Handle, PreparedGateway, Surroundings},
-    journal::{
-        IngestorUid, Journal as _,
-        wal::{self, Wal},
-    },
-    ops::{ready::Readiness, time::SystemClock},
-    testing::disk::SimDisk,
-};
 
 use super::{
     stalling_disk::StallingDisk,

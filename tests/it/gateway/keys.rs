@@ -2,16 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
+use base::{
+    testing::clock::ManualClock,
+    time::{Clock as _, SystemClock},
+};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use journal::facts::{IngestorState, SecretState};
 use k8s_openapi::api::core::v1::ConfigMap;
 use rcgen::{KeyPair, PKCS_ED25519};
 use serde_json::{Value, json};
 use signatures::Signer;
-use zen_fabric::{
-    journal::facts::{IngestorState, SecretState},
-    ops::time::{Clock as _, SystemClock},
-    testing::clock::ManualClock,
-};
 
 use super::{
     issuer::{HOST, Issuer},

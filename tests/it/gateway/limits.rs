@@ -35,7 +35,7 @@ async fn forgeries_spend_no_endpoint_limit() {
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_forgeries_are_limited() {
     let mut options = loopback();
-    options.limits.address = zen_fabric::gateway::limits::Quota::new(1, 3);
+    options.limits.address = endpoint::limits::Quota::new(1, 3);
     let (world, _) = World::frozen(options).await;
     world.github().await;
     let headers = [("Expect", "100-continue")];

@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
+use gateway::Options;
 use tokio::io::AsyncWriteExt as _;
-use zen_fabric::gateway::Options;
 
 use super::{
     http2::{self, Sender},

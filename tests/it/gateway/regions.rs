@@ -5,21 +5,20 @@ mod paypal;
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use base::{
+    IngestorUid,
+    tasks::Tasks,
+    testing::clock::ManualClock,
+    time::{Clock as _, SystemClock},
+};
+use gateway::{Gateway, Handle, Options, PreparedGateway, Surroundings};
+use journal::facts::IngestorState;
+use ops::ready::Readiness;
+use peer::{Credentials, PeerIdentity, Role, ca::Dev};
+use region::{Availability, Dependencies, ForwardedEvent, Outcome, Regions};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
-use zen_fabric::{
-    gateway::{Gateway, Handle, Options, PreparedGateway, Surroundings},
-    journal::{IngestorUid, facts::IngestorState},
-    ops::{
-        ready::Readiness,
-        tasks::Tasks,
-        time::{Clock as _, SystemClock},
-    },
-    peer::{Credentials, PeerIdentity, Role, ca::Dev},
-    region::{Availability, Dependencies, ForwardedEvent, Outcome, Regions},
-    testing::clock::ManualClock,
-};
 
 use super::world::{
     GITHUB, World, github, github_with, ingestor, loopback, send_to, signed, text_body, until_facts,

@@ -1,8 +1,8 @@
 //! Tests changes of Secrets and Ingestors while the gateway runs.
 
+use journal::facts::{IngestorState, SecretState::Missing};
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
-use zen_fabric::journal::facts::{IngestorState, SecretState::Missing};
 
 use super::world::{BODY, SECRET, World, loopback};
 use crate::common::{api::ApiExt as _, eventually, found, until};

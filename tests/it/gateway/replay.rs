@@ -1,8 +1,9 @@
 //! Tests that the gateway stores a repeated delivery only once, and that a sender can wait for the Observation with
 //! `Prefer: wait`.
 
+use base::Record;
+use journal::EventOutcome;
 use serde_json::json;
-use zen_fabric::journal::{EventOutcome, Record};
 
 use super::world::{GITHUB, World, loopback};
 use crate::common::{

@@ -3,16 +3,14 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
-use zen_fabric::{
-    api::ingestor::Auth,
-    gateway::verify::{Descriptor, SCHEMES},
-    journal::IngestorUid,
-    ops::{
-        clock::FleetClock,
-        time::{Clock as _, SystemClock},
-    },
+use api::ingestor::Auth;
+use base::{
+    IngestorUid,
+    time::{Clock as _, SystemClock},
 };
+use ops::clock::FleetClock;
+use serde_json::{Value, json};
+use verify::{Descriptor, SCHEMES};
 
 use super::world::{GITHUB, SECRET, World, github, loopback, request, sign};
 use crate::common::{proof, until, web::Answer};

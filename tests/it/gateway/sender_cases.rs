@@ -2,16 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use base::{IngestorUid, testing::clock::ManualClock, time::Clock as _};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use endpoint::limits::Quota;
 use flate2::{Compression, write::GzEncoder};
+use gateway::Options;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
 use serde_json::{Value, json};
-use zen_fabric::{
-    gateway::{Options, limits::Quota},
-    journal::IngestorUid,
-    ops::time::Clock as _,
-    testing::clock::ManualClock,
-};
 
 use super::{
     issuer::{Issuer, PAYPAL},
@@ -69,10 +66,8 @@ impl Stage {
             return Some(uid.clone());
         }
         let (namespace, path) = namespace_and_path(case);
-        let ingestors = kube::Api::<zen_fabric::api::Ingestor>::namespaced(
-            self.world.client.clone(),
-            namespace,
-        );
+        let ingestors =
+            kube::Api::<api::Ingestor>::namespaced(self.world.client.clone(), namespace);
         if let Some((_, uid)) = self.served.take() {
             ingestors.delete(path, &Default::default()).await.unwrap();
             self.world.until_forgotten(&uid).await;

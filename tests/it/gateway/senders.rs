@@ -3,12 +3,11 @@
 
 use std::io::Write as _;
 
+use api::Observation;
+use base::IngestorUid;
 use flate2::{Compression, write::GzEncoder};
+use journal::{Tally, facts::IngestorState};
 use serde_json::json;
-use zen_fabric::{
-    api::Observation,
-    journal::{IngestorUid, Tally, facts::IngestorState},
-};
 
 use super::world::{ABSENT, GITHUB, SECRET, World, github_with, loopback, sign, text_body};
 use crate::common::{api::ApiExt as _, until};

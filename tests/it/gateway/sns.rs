@@ -1,12 +1,12 @@
 //! Tests webhooks from Amazon SNS, simulated by a local server: its certificate, the confirmation of a
 //! subscription, and notifications.
 
+use base::time::{Clock as _, SystemClock};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use k8s_openapi::jiff::Timestamp;
 use rcgen::{CertificateParams, KeyPair, PKCS_RSA_SHA256};
 use serde_json::{Value, json};
 use signatures::{Algorithm, Signer};
-use zen_fabric::ops::time::{Clock as _, SystemClock};
 
 use super::{
     issuer::{Issuer, SNS},

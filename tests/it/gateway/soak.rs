@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use endpoint::limits::Quota;
 use tokio::io::AsyncWriteExt as _;
-use zen_fabric::gateway::limits::Quota;
 
 use super::{
     bad_requests::{cases, serve_strict},

@@ -132,7 +132,7 @@ async fn garbage_gets_problem_document() {
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_counts_as_failure() {
     let mut options = loopback();
-    options.limits.address = zen_fabric::gateway::limits::Quota::new(1, 3);
+    options.limits.address = endpoint::limits::Quota::new(1, 3);
     let (world, _) = World::frozen(options).await;
     world.github().await;
     for _ in 0..3 {

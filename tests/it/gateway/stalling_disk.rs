@@ -8,8 +8,10 @@ use std::{
     },
 };
 
-use base::testing::sync_hook::{Hooked, SyncHook};
-use zen_fabric::testing::disk::SimDisk;
+use base::testing::{
+    disk::SimDisk,
+    sync_hook::{Hooked, SyncHook},
+};
 
 #[derive(Debug, Default)]
 pub(super) struct StallingDisk(Arc<Gate>);

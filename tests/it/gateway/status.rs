@@ -3,9 +3,9 @@
 
 use std::time::{Duration, Instant};
 
+use api::{IngestorStatus, ingestor::RefusedRequests};
 use k8s_openapi::api::events::v1::Event;
 use serde_json::{Value, json};
-use zen_fabric::api::{IngestorStatus, ingestor::RefusedRequests};
 
 use super::world::{BODY, GITHUB, World, loopback};
 use crate::common::{

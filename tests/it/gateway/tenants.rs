@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use api::tenant;
+use endpoint::limits::Quota;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Api;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
-use zen_fabric::{api::tenant, gateway::limits::Quota};
 
 use super::world::{BODY, GITHUB, World, github, github_with, loopback, request};
 use crate::common::{api::ApiExt as _, assert_contains, soon, web::Answer};

@@ -3,6 +3,7 @@
 use std::{fs, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
+use gateway::{Options, TlsFiles};
 use http_body_util::Full;
 use hyper::client::conn::http2::handshake;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -14,7 +15,6 @@ use rustls::{
 use tempfile::TempDir;
 use tokio::{io::AsyncWriteExt as _, net::TcpStream};
 use tokio_rustls::{TlsConnector, client::TlsStream};
-use zen_fabric::gateway::{Options, TlsFiles};
 
 use super::world::{BODY, GITHUB, SECRET, World, closes, exchange, loopback, sign, signed};
 use crate::common::{PATIENCE, eventually, until, web::Answer};

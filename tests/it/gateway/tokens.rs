@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use api::Destination;
 use futures::FutureExt as _;
 use serde_json::json;
 use tokio::net::TcpListener;
-use zen_fabric::api::Destination;
 
 use super::world::{World, loopback};
 use crate::common::api::ApiExt as _;

@@ -2,6 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
+use api::{Observation, annotations::TRACEPARENT};
 use opentelemetry::{
     Value,
     trace::{SpanKind, Status, TracerProvider as _},
@@ -10,15 +11,12 @@ use opentelemetry_sdk::{
     error::OTelSdkResult,
     trace::{SdkTracerProvider, SpanData, SpanExporter},
 };
+use ops::telemetry::TRACES;
 use tracing::{Dispatch, subscriber::DefaultGuard};
 use tracing_subscriber::{
     Layer as _, Registry,
     filter::{LevelFilter, Targets},
     layer::SubscriberExt as _,
-};
-use zen_fabric::{
-    api::{Observation, annotations::TRACEPARENT},
-    ops::telemetry::TRACES,
 };
 
 use super::world::{GITHUB, World, loopback};

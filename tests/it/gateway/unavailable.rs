@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use gateway::JOURNAL;
 use kube::{Client, core::Status};
-use zen_fabric::{gateway::JOURNAL, ops::ready::Readiness};
+use ops::ready::Readiness;
 
 use super::{
     raw_http2::{DATA, GOAWAY, RawHttp2},

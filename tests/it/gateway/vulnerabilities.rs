@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
+use base::time::{Clock as _, SystemClock};
 use serde_json::{Value, json};
-use zen_fabric::{
-    gateway::verify::SCHEMES,
-    ops::time::{Clock as _, SystemClock},
-};
+use verify::SCHEMES;
 
 use super::{
     http2::{self, Sender},

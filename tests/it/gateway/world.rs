@@ -2,31 +2,32 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use api::Ingestor;
+use base::{
+    IngestorUid, Millis, Record,
+    disk::Disk,
+    tasks::Tasks,
+    testing::clock::ManualClock,
+    time::{Clock, SystemClock},
+};
+use embedded::Server;
+use engine::start::{self, Engine, Ports};
+use gateway::{Gateway, Handle, Options, Surroundings};
+use journal::{
+    Journal, Local, Tally,
+    facts::IngestorState,
+    wal::{self, Wal},
+};
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{Api, Client, api::PostParams};
+use ops::ready::Readiness;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
     net::TcpStream,
 };
-use zen_fabric::{
-    api::Ingestor,
-    embedded::{self, Server},
-    engine::start::{self as engine, Engine, Ports},
-    gateway::{Gateway, Handle, Options, Surroundings, sign},
-    journal::{
-        IngestorUid, Journal, Local, Millis, Record, Tally,
-        facts::IngestorState,
-        wal::{self, Wal, disk::Disk},
-    },
-    ops::{
-        ready::Readiness,
-        tasks::Tasks,
-        time::{Clock, SystemClock},
-    },
-    testing::clock::ManualClock,
-};
+use verify::sign;
 
 use crate::{
     common::{
@@ -196,7 +197,7 @@ impl World {
             client: self.client.clone(),
             clock: self.clock.clone(),
         };
-        let options = engine::Options::new("core".to_owned(), 7);
+        let options = start::Options::new("core".to_owned(), 7);
         let (registry, readiness) = (&self.registry, Readiness::new());
         let engine = Engine::start(options, ports, registry, &readiness, &self.tasks).unwrap();
         let log = Local::new(Arc::clone(&self.journal), self.gateway.facts());

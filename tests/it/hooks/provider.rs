@@ -6,6 +6,8 @@ use std::{
     time::Duration,
 };
 
+use api::ingestor::HookProvider;
+use base::{Millis, time::Clock};
 use bytes::Bytes;
 use fetch::{Bounds, KeepAlive};
 use futures::{FutureExt as _, future::BoxFuture};
@@ -13,7 +15,6 @@ use http::{HeaderValue, Method, Request, Response};
 use jiff::Timestamp;
 use outbound::hooks::Transport;
 use serde_json::{Value, json};
-use zen_fabric::{api::ingestor::HookProvider, journal::Millis, ops::time::Clock};
 
 pub(crate) const TOKEN: &str = "tok_9f3b1c5d7e2a4680bdf13579ace02468";
 

@@ -1,6 +1,6 @@
 //! Tests that one right hook is left, whatever was there and whoever else acts.
 
-use zen_fabric::testing::seeded::Seeded;
+use base::testing::seeded::Seeded;
 
 use super::*;
 

@@ -11,14 +11,12 @@ mod world;
 
 use std::sync::{Arc, Mutex};
 
+use base::testing::clock::ManualClock;
 use futures::{FutureExt as _, future::BoxFuture};
-use journal::testing::storage::Simulated;
-use zen_fabric::{
-    journal::{
-        Journal, Local, Source,
-        cases::{CASES, Limits, Nothing, Storage},
-    },
-    testing::clock::ManualClock,
+use journal::{
+    Journal, Local, Source,
+    cases::{CASES, Limits, Nothing, Storage},
+    testing::storage::Simulated,
 };
 
 use self::world::{Fleet, Gateway, RestartableSource};

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
+use cluster::User;
 use futures::future::join_all;
 use http::{Method, Request, Response};
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
-use zen_fabric::testing::cluster::User;
 
 use super::{
     rules::{green_doors, ingestor, observation, observe, rule},

@@ -6,12 +6,12 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering},
 };
 
+use cluster::User;
 use futures::future::join_all;
 use http::{Method, Request};
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
-use zen_fabric::testing::cluster::User;
 
 use super::world::{Team, World, config_map, remediation};
 

@@ -1,10 +1,10 @@
 //! Tests rules that create remediations, on a real API server. Their limits also hold if another core takes over,
 //! and only a user who may approve remediations may write an automatic rule.
 
+use api::{RemediationRuleStatus, ZenAgentRemediation, remediation::Phase};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use serde_json::{Value, json};
-use zen_fabric::api::{RemediationRuleStatus, ZenAgentRemediation, remediation::Phase};
 
 use super::world::{Team, World, config_map};
 use crate::common::{

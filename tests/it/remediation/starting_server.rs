@@ -6,9 +6,9 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use cluster::User;
 use http::{Method, Request, Response};
 use kube::{Client, client::Body};
-use zen_fabric::testing::cluster::User;
 
 use super::{
     rules::{green_doors, ingestor, observe, rule},

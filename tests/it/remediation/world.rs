@@ -9,17 +9,15 @@ use std::{
     time::Duration,
 };
 
+use api::crds;
+use base::{Bucket, Epoch, Holder, IngestorUid, tasks::Tasks, time::SystemClock};
+use cluster::{RealCluster, User};
+use engine::start::{Engine, Options, Ports};
 use http::{Method, Request};
 use kube::Client;
+use ops::ready::Readiness;
 use prometheus::Registry;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::crds,
-    engine::start::{Engine, Options, Ports},
-    journal::{Bucket, Epoch, Holder, IngestorUid},
-    ops::{ready::Readiness, tasks::Tasks, time::SystemClock},
-    testing::cluster::{self, RealCluster, User},
-};
 
 use crate::common::{self, PATIENCE, found};
 

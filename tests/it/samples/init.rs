@@ -1,7 +1,7 @@
 //! Tests the samples that `zen-fabric init` prints.
 
+use cluster::samples;
 use serde_json::{Value, json};
-use zen_fabric::testing::samples;
 
 use crate::command::{zen_fabric, zen_fabric_with};
 

@@ -5,13 +5,12 @@
 
 use std::{collections::BTreeMap, fs};
 
+use api::Ingestor;
+use base::testing::provided;
 use bytes::Bytes;
+use cluster::samples;
+use decide::pipeline::{Compiled, Verdict};
 use serde_json::json;
-use zen_fabric::{
-    api::Ingestor,
-    engine::pipeline::{Compiled, Verdict},
-    testing::{provided, samples},
-};
 
 use super::{compiled, verdicts, written};
 use crate::repository::assert_golden;

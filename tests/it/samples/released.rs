@@ -1,8 +1,8 @@
 //! Tests that manifests which users have copied from a release still give their Observations the same names.
 
+use cluster::samples;
 use serde::Deserialize;
 use serde_json::Value;
-use zen_fabric::testing::samples;
 
 use super::{compiled, verdicts, written};
 

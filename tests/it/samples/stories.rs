@@ -7,9 +7,10 @@ use std::{
     process::Command,
 };
 
+use cluster::samples;
+use decide::pipeline::Verdict;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use zen_fabric::{engine::pipeline::Verdict, testing::samples};
 
 use super::{compiled, example_names, verdicts, written};
 use crate::{

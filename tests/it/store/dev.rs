@@ -2,8 +2,9 @@
 
 use std::{fs, path::Path, time::Duration};
 
+use api::Ingestor;
+use cluster::store::ENVIRONMENT;
 use serde_json::{Value, json};
-use zen_fabric::{api::Ingestor, testing::store::ENVIRONMENT};
 
 use super::{
     fleet::{REQUIRE, offer_until_stored},

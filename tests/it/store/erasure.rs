@@ -1,7 +1,7 @@
 //! Tests that an erasure reaches the store, and the cache of a gateway that was away.
 
+use api::Ingestor;
 use serde_json::json;
-use zen_fabric::api::Ingestor;
 
 use super::{fleet::Fleet, service::PLAIN};
 use crate::common::{eventually, has_text};

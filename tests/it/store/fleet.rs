@@ -2,6 +2,8 @@
 
 use std::{fmt::Debug, fs, path::PathBuf, sync::Arc, time::Duration};
 
+use api::Ingestor;
+use cluster::store::{ENVIRONMENT, Link, Store};
 use k8s_openapi::NamespaceResourceScope;
 use kube::{
     Api,
@@ -10,10 +12,6 @@ use kube::{
 use rustix::process::Signal;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use zen_fabric::{
-    api::Ingestor,
-    testing::store::{ENVIRONMENT, Link, Store},
-};
 
 use super::{
     service::{NAMESPACE, ORDERED, Service, offer},

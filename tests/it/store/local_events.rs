@@ -2,8 +2,8 @@
 
 use std::fs;
 
+use api::Ingestor;
 use serde_json::json;
-use zen_fabric::api::Ingestor;
 
 use super::{
     fleet::Fleet,

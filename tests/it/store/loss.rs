@@ -1,7 +1,7 @@
 //! Tests that gateways can be lost with their disks, or freeze.
 
+use api::Ingestor;
 use rustix::process::Signal;
-use zen_fabric::api::Ingestor;
 
 use super::{
     fleet::{Fleet, REQUIRE},

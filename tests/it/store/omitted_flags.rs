@@ -1,9 +1,9 @@
 //! Tests gateways that start without a flag which they had before, as after a slip in a GitOps repository.
 
+use api::Ingestor;
 use http::Request;
 use http_body_util::Full;
 use serde_json::{Value, json};
-use zen_fabric::api::Ingestor;
 
 use super::{
     fleet::{Fleet, REQUIRE},

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zen_fabric::api::Ingestor;
+use api::Ingestor;
 
 use super::{
     fleet::Fleet,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
+use api::{Destination, Ingestor};
 use serde_json::{Value, json};
-use zen_fabric::api::{Destination, Ingestor};
 
 use super::{
     fleet::{Fleet, REQUIRE},

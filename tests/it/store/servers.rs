@@ -2,10 +2,10 @@
 
 use std::{fs, time::Duration};
 
+use base::testing::provided;
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde_json::Value;
 use tempfile::TempDir;
-use zen_fabric::testing::{cluster, provided};
 
 use super::{
     fleet::{REQUIRE, offer_until_stored},

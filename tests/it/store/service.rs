@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
+use api::{Destination, Ingestor};
 use bytes::Bytes;
 use http::{Request, StatusCode};
 use http_body_util::Full;
@@ -12,7 +13,6 @@ use kube::{
 };
 use serde_json::{Value, json};
 use testbed::recorder::Recorder;
-use zen_fabric::api::{Destination, Ingestor};
 
 use crate::common::{
     PATIENCE,

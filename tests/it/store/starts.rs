@@ -13,10 +13,10 @@ use axum::{
 };
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use bytes::Bytes;
+use cluster::store::ENVIRONMENT;
 use http::{Method, StatusCode, Uri};
 use serde_json::Value;
 use tokio_util::task::AbortOnDropHandle;
-use zen_fabric::testing::store::ENVIRONMENT;
 
 use super::{fleet::Fleet, service::PLAIN};
 use crate::{

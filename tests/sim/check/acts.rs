@@ -1,13 +1,11 @@
 //! Checks the actions of simulated replicas: the name and the epoch under which a replica works, and whether it may
 //! start writes.
 
-use zen_fabric::{
-    coordination::{
-        names::Holder,
-        port::{Object, Op, Record},
-        records::Life,
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    names::Holder,
+    port::{Object, Op, Record},
+    records::Life,
 };
 
 use crate::{mutants::Planted, time::SECOND, world::World};

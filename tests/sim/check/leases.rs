@@ -1,7 +1,7 @@
 //! Checks writes of Leases in the simulation: the leader's, those that declare a replica dead, and the last one of
 //! a replica that leaves.
 
-use zen_fabric::coordination::{
+use coordination::{
     names::{Holder, PodName},
     port::{Object, Record},
     records::{Life, Member, MemberRecord, MemberState},
@@ -21,7 +21,7 @@ impl World {
         &mut self,
         index: usize,
         by: Option<usize>,
-        leader: &zen_fabric::coordination::records::LeaderRecord,
+        leader: &coordination::records::LeaderRecord,
     ) {
         let (now, naive) = (self.now, matches!(self.planted, Planted::Baseline(_)));
         let before = self.before(index).cloned();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zen_fabric::coordination::{
+use coordination::{
     port::{Object, Record},
     records::{MemberState, ShardMapSpec, Stage},
 };

@@ -1,6 +1,6 @@
 //! Checks whether all simulated replicas and gateways work normally.
 
-use zen_fabric::coordination::{
+use coordination::{
     port::{Object, Record},
     records::{MemberState, ShardMapSpec},
 };

@@ -3,18 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use zen_fabric::{
-    coordination::{
-        assign::assign,
-        message::{Body, Message},
-        names::{Holder, PodName},
-        port::{Action, Answer, Input, Link, Moment, Object, Op, Record, RequestId},
-        protocol::Protocol,
-        records::{Life, MemberState},
-        replica::{Me, Replica},
-        timing::Timing,
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    assign::assign,
+    message::{Body, Message},
+    names::{Holder, PodName},
+    port::{Action, Answer, Input, Link, Moment, Object, Op, Record, RequestId},
+    protocol::Protocol,
+    records::{Life, MemberState},
+    replica::{Me, Replica},
+    timing::Timing,
 };
 
 use super::{ledger::Ledger, sealed::Sealed, store::Store};
@@ -159,7 +157,7 @@ impl Fleet {
             zone: format!("zone-{pod}").into(),
             weight: 100,
             build: "1".into(),
-            protocol: zen_fabric::coordination::message::PROTOCOL,
+            protocol: coordination::message::PROTOCOL,
             buckets: kind.buckets,
         };
         let seed = u64::try_from(pod).unwrap() * 1_000 + u64::from(process.life);

@@ -3,13 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use zen_fabric::{
-    coordination::{
-        names::Holder,
-        port::{Object, Record},
-        records::{Life, MemberState, ShardMapSpec},
-    },
-    journal::{Bucket, Epoch},
+use base::{Bucket, Epoch};
+use coordination::{
+    names::Holder,
+    port::{Object, Record},
+    records::{Life, MemberState, ShardMapSpec},
 };
 
 use super::fleet::Process;

@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use zen_fabric::coordination::port::{Answer, Object, Op, Record, Stored};
+use coordination::port::{Answer, Object, Op, Record, Stored};
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Store {

@@ -79,7 +79,6 @@ impl ClusterFlags {
     }
 
     /// Also returns the API server's URL.
-    #[doc(hidden)]
     pub fn connect_with_url(&self, environment: &Environment) -> Result<(Client, String), Error> {
         let (client, found) = match self.access(environment).ok_or(Error::NoKubeconfig)? {
             ClusterAccess::Kubeconfig(selection) => selection.connect(environment)?,

@@ -5,7 +5,6 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod cluster;
-mod compat;
 pub mod connection;
 pub mod dev_cluster;
 pub mod output;

@@ -61,14 +61,12 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
         .map_err(|error| Failure::from(format!("cannot read {}: {error}", path.display())))
 }
 
-#[doc(hidden)]
 pub fn read_standard_input(streams: &mut Streams<'_>) -> Result<Vec<u8>, Failure> {
     read_bounded(&mut *streams.input)
         .map_err(|error| Failure::from(format!("cannot read standard input: {error}")))
 }
 
 /// Reads to the end, but fails before a wrong file has filled the memory.
-#[doc(hidden)]
 pub fn read_bounded(source: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if source.take(MAX_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_BYTES {

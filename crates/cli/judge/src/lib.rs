@@ -5,8 +5,6 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-mod compat;
-
 use http::{HeaderName, header::CONTENT_TYPE};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
@@ -182,6 +180,3 @@ fn describe_delivery_id(
         None => "it has no id, so a repeated delivery would be a new event".to_owned(),
     })
 }
-
-#[doc(hidden)]
-pub use crate::compat::*;

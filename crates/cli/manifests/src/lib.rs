@@ -3,7 +3,6 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 mod comment;
-mod compat;
 pub mod contract;
 pub mod crd;
 pub mod migrate;

@@ -121,6 +121,3 @@ fn owned_buckets(status: &Status, pod: &str) -> usize {
     let members = status.members.iter().filter(|member| member.pod == pod);
     members.map(|member| member.buckets).sum()
 }
-
-#[doc(hidden)]
-pub use crate::compat::drain::*;

@@ -7,7 +7,6 @@ pub mod approve;
 pub mod certify;
 pub mod check;
 pub mod clean;
-mod compat;
 pub mod config;
 pub mod drain;
 pub mod events;

@@ -170,7 +170,6 @@ fn read_data(data: &str, streams: &mut Streams<'_>) -> Result<Bytes, Failure> {
 }
 
 /// Sends one push event, signed as GitHub would, and returns the status of the answer.
-#[doc(hidden)]
 pub async fn push(url: &str, secret: &str, id: &str, body: String) -> Result<u16, Failure> {
     let scheme = sign::Scheme::github(secret.into());
     let template = deliver::RequestTemplate {

@@ -120,6 +120,3 @@ pub enum Event {
         left: usize,
     },
 }
-
-#[doc(hidden)]
-pub use crate::compat::event::*;

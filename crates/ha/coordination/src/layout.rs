@@ -62,6 +62,3 @@ pub type Layout = BTreeMap<Bucket, Placement>;
 
 /// Function that chooses an owner and a standby pod for every bucket. Its result must depend on the argument alone.
 pub type Assign = fn(&Wanted) -> Layout;
-
-#[doc(hidden)]
-pub use crate::compat::layout::*;

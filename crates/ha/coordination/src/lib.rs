@@ -23,7 +23,6 @@
 pub mod assign;
 pub mod buckets;
 mod chance;
-mod compat;
 mod contact;
 mod damping;
 mod drain;

@@ -225,6 +225,3 @@ fn add_pod(input: &mut Wanted) {
 #[cfg(test)]
 #[path = "preview/tests.rs"]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::preview::*;

@@ -481,6 +481,3 @@ impl Replica {
         self.map_writer.on_answer(now, purpose, answer, context);
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::replica::*;

@@ -14,7 +14,6 @@
 
 mod codec;
 pub mod compare;
-mod compat;
 pub mod drift;
 pub mod failover;
 mod file;
@@ -100,13 +99,11 @@ pub trait Taker: Send + Sync + fmt::Debug + 'static {
     fn take(&self, event: ForwardedEvent) -> BoxFuture<'_, Outcome>;
 
     /// Stores an event like [`Taker::take`], unless `terms` forbid that. The default ignores them, as older releases do.
-    #[doc(hidden)]
     fn take_on_terms(&self, event: ForwardedEvent, _terms: Terms) -> BoxFuture<'_, Outcome> {
         self.take(event)
     }
 
     /// Returns the digests of those `ingestors` that are served with a `placement`. `None`: they aren't known yet.
-    #[doc(hidden)]
     fn digests(&self, _ingestors: Vec<String>) -> Option<HashMap<String, drift::Digests>> {
         None
     }
@@ -471,6 +468,3 @@ async fn read_config(path: &Path, own_region: &str) -> Result<RegionsConfig, Err
         })
     })
 }
-
-#[doc(hidden)]
-pub use crate::compat::*;

@@ -286,6 +286,3 @@ pub(super) use tests::event as arbitrary;
 
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::codec::*;

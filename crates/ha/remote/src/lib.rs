@@ -19,7 +19,6 @@
 
 pub mod client;
 pub mod codec;
-mod compat;
 pub mod contacts;
 pub mod gateway_ring;
 pub mod limit;
@@ -67,6 +66,3 @@ const FETCH_RECORDS: u32 = 4_096;
 
 /// Maximum size of an event's body that cores and gateways exchange, in bytes: above the limit of the journal.
 const MAX_BODY: usize = 32 * 1024 * 1024;
-
-#[doc(hidden)]
-pub use crate::compat::*;

@@ -82,6 +82,3 @@ impl Metrics {
         }
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::metrics::*;

@@ -107,7 +107,6 @@ pub fn follow_remotes(
 }
 
 /// Does what [`follow`] does, and keeps `contacts` current.
-#[doc(hidden)]
 #[must_use]
 pub fn follow_with_contacts<C: From<RemoteChange> + Send + 'static>(
     entries: Vec<String>,
@@ -232,9 +231,6 @@ impl<C: From<RemoteChange> + Send> RoutePublisher<C> {
         }
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::resolve::*;
 
 #[cfg(test)]
 mod tests;

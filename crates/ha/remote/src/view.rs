@@ -62,9 +62,6 @@ pub fn fenced_by_shard_map(
     })
 }
 
-#[doc(hidden)]
-pub use crate::compat::view::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

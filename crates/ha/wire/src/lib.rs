@@ -6,7 +6,6 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-mod compat;
 mod lease;
 mod map;
 pub mod message;
@@ -138,6 +137,3 @@ pub fn decode(object: &Object, value: &Value) -> Stored {
 
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::*;

@@ -266,6 +266,3 @@ fn decode_map(bytes: &[u8]) -> Result<Option<Arc<ShardMapSpec>>, Malformed> {
 
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::message::*;

@@ -5,7 +5,6 @@
 
 pub mod address;
 pub mod challenge;
-mod compat;
 pub mod encoding;
 pub mod event_type;
 pub mod handshake;

@@ -271,9 +271,6 @@ pub fn network_of(address: IpAddr) -> IpAddr {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::limits::*;
-
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;

@@ -208,9 +208,6 @@ fn id_header<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Result<Option<&'a
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::replay::*;
-
 #[cfg(test)]
 mod tests {
     use http::HeaderValue;

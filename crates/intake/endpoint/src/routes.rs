@@ -326,6 +326,3 @@ pub fn namespace_of(path: &str) -> &str {
     let rest = path.strip_prefix(HOOKS_PREFIX).unwrap_or_default();
     rest.split_once('/').map_or("", |(namespace, _)| namespace)
 }
-
-#[doc(hidden)]
-pub use crate::compat::routes::*;

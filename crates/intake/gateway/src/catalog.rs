@@ -477,6 +477,3 @@ pub(crate) fn name_of(metadata: &ObjectMeta) -> Name {
 fn claimed_path(ingestor: &Ingestor) -> Option<Name> {
     paths::path_of(ingestor).map(|(namespace, path)| (namespace.to_owned(), path.to_owned()))
 }
-
-#[doc(hidden)]
-pub use crate::compat::catalog::*;

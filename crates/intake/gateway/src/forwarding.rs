@@ -128,7 +128,6 @@ impl PreparedGateway {
     ///
     /// # Errors
     /// The threads can't be started.
-    #[doc(hidden)]
     pub fn with_delivery_threads(mut self) -> Result<Self, Error> {
         self.forwarding
             .start_queue_threads()
@@ -137,7 +136,6 @@ impl PreparedGateway {
     }
 
     /// Lets senders get the replies of services on this machine, in each Namespace without `zen.io/reply-from`.
-    #[doc(hidden)]
     #[must_use]
     pub const fn allowing_loopback_replies(mut self) -> Self {
         self.allows_loopback_replies = true;
@@ -145,7 +143,6 @@ impl PreparedGateway {
     }
 
     /// Lets each namespace but the fleet's deliver to its own Services.
-    #[doc(hidden)]
     #[must_use]
     pub fn allowing_own_services(mut self, cluster_domain: &str, fleet_namespace: &str) -> Self {
         self.own_services = Some(outbound::OwnServices::new(cluster_domain, fleet_namespace));
@@ -153,7 +150,6 @@ impl PreparedGateway {
     }
 
     /// Says that nobody chose the history's limit, so that it shrinks no history.
-    #[doc(hidden)]
     #[must_use]
     pub const fn with_default_history_limit(mut self) -> Self {
         self.has_default_history_limit = true;
@@ -170,20 +166,17 @@ impl PreparedGateway {
 
 impl Handle {
     /// Returns the part that takes the shares of rate limits, and the bounds of ordered queues.
-    #[doc(hidden)]
     #[must_use]
     pub fn paced(&self) -> Option<Arc<dyn Paced>> {
         self.local.paced()
     }
 
     /// Returns the newest events of the Ingestors to which somebody listens.
-    #[doc(hidden)]
     #[must_use]
     pub fn taps(&self) -> Arc<ops::tap::Taps> {
         self.local.taps()
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn failed_attempts(&self) -> Arc<ops::traffic::FailedAttempts> {
         self.local.failed_attempts()

@@ -77,7 +77,6 @@ impl Handle {
     }
 
     /// Returns the journal on the gateway's disk.
-    #[doc(hidden)]
     #[must_use]
     pub const fn local_journal(&self) -> &JournalHandle {
         &self.local

@@ -255,7 +255,6 @@ impl JournalHandle {
 
 impl PreparedGateway {
     /// Makes the gateway put events where `choice` says, instead of always into its local journal.
-    #[doc(hidden)]
     #[must_use]
     pub fn choosing(self, choice: Arc<JournalChoice>) -> Self {
         Self { choice, ..self }
@@ -264,7 +263,6 @@ impl PreparedGateway {
 
 impl Handle {
     /// Returns the number of shared events in the local journal that would be dead letters, if those had room.
-    #[doc(hidden)]
     #[must_use]
     pub fn given_up_events(&self) -> u64 {
         self.local.journal.fan_out.given_up_events()
@@ -274,7 +272,6 @@ impl Handle {
     ///
     /// # Errors
     /// The metrics are registered already.
-    #[doc(hidden)]
     pub fn start_stored(&self, stored: StoredJournal<'_>) -> Result<JournalHandle, Error> {
         let shared = &self.shared;
         let process = Surroundings {

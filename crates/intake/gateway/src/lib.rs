@@ -18,7 +18,6 @@ mod activity;
 mod answer;
 mod body;
 pub mod catalog;
-mod compat;
 mod connection;
 mod control;
 mod dns_report;
@@ -216,7 +215,6 @@ impl PreparedGateway {
     }
 
     /// Sets the name that begins the titles of messages to people, and the keys of incidents.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_cluster(mut self, name: Option<&str>) -> Self {
         self.regions.cluster_name = name.map(Arc::from);
@@ -392,6 +390,3 @@ fn local_url(address: SocketAddr, tls: bool) -> String {
     let scheme = if tls { "https" } else { "http" };
     format!("{scheme}://{address}")
 }
-
-#[doc(hidden)]
-pub use crate::compat::*;

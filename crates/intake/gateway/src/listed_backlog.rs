@@ -60,7 +60,6 @@ impl ListedBacklog {
 
 impl Handle {
     /// Returns the number of events that wait in this gateway according to the Ingestors' `status.waiting`.
-    #[doc(hidden)]
     #[must_use]
     pub fn listed_backlog(&self) -> u64 {
         let by_ingestor = self.shared.listed_backlog.by_ingestor.lock();

@@ -221,9 +221,6 @@ impl References {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::secrets::*;
-
 #[cfg(test)]
 mod tests {
     use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};

@@ -4,7 +4,6 @@
 
 mod constants;
 mod senders;
-#[doc(hidden)]
 pub mod sharing;
 
 use cel::{Budget, Inputs, Lookup, Program, Scope, Value, Variable};

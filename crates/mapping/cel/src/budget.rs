@@ -105,7 +105,6 @@ impl Budget {
     }
 
     /// Returns the literals of the event's documents. From the first call on, expressions keep the digits of copied numbers.
-    #[doc(hidden)]
     pub fn literals(&mut self) -> &mut Literals {
         self.literals.get_or_insert_default()
     }

@@ -14,7 +14,6 @@ enum ListEnd {
 
 impl Program {
     /// Returns whether the element at `index` surely is a string literal, if the result is a list of `len` elements.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_constant_element(&self, index: usize, len: usize) -> bool {
         is_constant_element(&self.tree, ListEnd::Front, index)
@@ -22,7 +21,6 @@ impl Program {
     }
 
     /// Returns whether this key of the resulting map surely is a string literal.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_constant_key(&self, key: &str) -> bool {
         is_constant_key(&self.tree, key)

@@ -18,7 +18,6 @@
 )]
 
 mod budget;
-mod compat;
 mod constants;
 mod escapes;
 mod eval;
@@ -43,7 +42,6 @@ pub use budget::{Budget, Fault};
 pub use functions::{json_text, scalar_text};
 pub use guards::UnguardedRead;
 pub use json::{DEPTH, check_json, from_json};
-#[doc(hidden)]
 pub use literals::Literals;
 pub use lookups::Lookup;
 pub use output::{AsJson, json_len, to_json};
@@ -245,7 +243,6 @@ impl Program {
     }
 
     /// Compiles like [`Program::compile`], with further variables whose values [`Program::evaluate_with`] takes.
-    #[doc(hidden)]
     pub fn compile_with(
         text: &str,
         scope: Scope,
@@ -296,7 +293,6 @@ impl Program {
     }
 
     /// Evaluates like [`Program::evaluate`], with the values of the variables that [`Program::compile_with`] has named.
-    #[doc(hidden)]
     pub fn evaluate_with(
         &self,
         inputs: &Inputs,
@@ -326,6 +322,3 @@ fn with_line_and_column(text: &str, error: lexer::SyntaxError) -> SyntaxError {
 
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::*;

@@ -294,9 +294,6 @@ pub fn duration(text: &str) -> Option<SignedDuration> {
         .filter(|span| arithmetic::is_valid_duration(*span))
 }
 
-#[doc(hidden)]
-pub use crate::compat::times::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -103,9 +103,6 @@ fn later(one: Option<Time>, other: Option<&Time>) -> Option<Time> {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::aggregate::*;
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

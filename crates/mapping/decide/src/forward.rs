@@ -179,7 +179,6 @@ impl CompiledQueue {
 
 /// Returns an event of the Ingestor `namespace/name` with the headers that a Destination would get, for a service on a
 /// user's own machine.
-#[doc(hidden)]
 #[must_use]
 pub fn local_copy(ingestor: &str, event: &Event) -> PackedEvent {
     let (namespace, name) = ingestor.split_once('/').unwrap_or_default();

@@ -12,7 +12,6 @@
 pub mod aggregate;
 pub mod body;
 pub mod changes;
-mod compat;
 mod compiler;
 mod decide;
 pub mod dedup;

@@ -191,9 +191,6 @@ pub fn digest(fields: &[&[u8]]) -> [u8; 32] {
     sha.finalize().into()
 }
 
-#[doc(hidden)]
-pub use crate::compat::names::*;
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

@@ -216,7 +216,6 @@ impl Compiled {
 
     /// Returns the names of all Observations that an event stands for, also those beyond the items of one decision.
     /// The second value is false if the event or an item can't be decided.
-    #[doc(hidden)]
     #[must_use]
     pub fn observation_names(&self, record: Record) -> (Vec<String>, bool) {
         self.inner.observation_names(record)

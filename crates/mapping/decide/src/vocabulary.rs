@@ -445,9 +445,6 @@ fn canonical_word(word: &str) -> Option<String> {
     Some(kept.map(|c| c.to_ascii_lowercase()).collect())
 }
 
-#[doc(hidden)]
-pub use crate::compat::vocabulary::*;
-
 #[cfg(test)]
 mod tests {
     use std::{collections::BTreeSet, fmt::Write as _};

@@ -21,7 +21,6 @@ pub fn sink_url(namespace: &str) -> String {
 }
 
 /// Returns whether an object with these labels was created by a drill.
-#[doc(hidden)]
 #[must_use]
 pub fn has_drill_label(labels: &BTreeMap<String, String>) -> bool {
     labels

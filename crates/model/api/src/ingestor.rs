@@ -43,7 +43,6 @@ pub use history::{HistoryStatus, history_reasons};
 pub use incident::{DELIVERY_FAILING, Incident, IncidentPhase};
 pub use informer::{Followed, Gap, Informer, Initial, Listed, Missed};
 pub use inside::{ClusterSource, Watched};
-#[doc(hidden)]
 pub use journal_usage::dead_letters_advice;
 pub use journal_usage::{
     BACKLOG_GROWING, DEAD_LETTERS_EVICTED, DEAD_LETTERS_OVERDUE, EvictedDeadLetters, IDS_FORGOTTEN,
@@ -493,6 +492,3 @@ pub(crate) fn test_ingestor(
     });
     serde_json::from_value(manifest).unwrap()
 }
-
-#[doc(hidden)]
-pub use crate::compat::ingestor::*;

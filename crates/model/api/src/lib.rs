@@ -6,7 +6,6 @@
 #![warn(missing_docs)]
 
 pub mod annotations;
-mod compat;
 pub mod condition;
 mod crds;
 pub mod decision;

@@ -228,9 +228,6 @@ impl Owners {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::paths::*;
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -38,7 +38,6 @@ pub enum ForwardSpec<'a> {
 
 impl DestinationSpec {
     /// Returns the receiver. `None`: it is of a kind that only a later release knows.
-    #[doc(hidden)]
     #[must_use]
     pub const fn receiver(&self) -> Option<ReceiverSpec<'_>> {
         // Without `..`, so that a new field doesn't compile until it is sorted in here.

@@ -357,6 +357,3 @@ impl std::fmt::Display for FieldChange {
         write!(f, "{}: {before} → {after}", self.path)
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::remediation::*;

@@ -111,9 +111,6 @@ fn parse_number(text: &str, max: u32) -> Result<u32, String> {
     })
 }
 
-#[doc(hidden)]
-pub use crate::compat::tenant::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -30,36 +30,30 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     fn wait_for_turn(&self) {}
     /// Returns whether each sync is paid for, as a request to object storage is. A write for which nobody waits should
     /// then share the sync of another.
-    #[doc(hidden)]
     fn has_costly_syncs(&self) -> bool {
         false
     }
 
     /// Returns whether changes become durable in their order, across all files. A writer then needs no sync between two.
-    #[doc(hidden)]
     fn keeps_order(&self) -> bool {
         false
     }
 
     /// Returns whether a journal may write id files: no release that would overlook them opens this disk.
-    #[doc(hidden)]
     fn allows_id_files(&self) -> bool {
         false
     }
 
     /// Returns whether a journal should compress bodies: no release that would deliver them compressed opens this disk.
-    #[doc(hidden)]
     fn compresses_bodies(&self) -> bool {
         false
     }
 
     /// Says that these bytes of these files are read next, so that a remote disk fetches them side by side. It blocks, and
     /// leaves any failure to the read.
-    #[doc(hidden)]
     fn prefetch(&self, _parts: &[(&str, Range<u64>)]) {}
 
     /// Returns the free space of the volume. `None`: it is unknown.
-    #[doc(hidden)]
     fn free_bytes(&self) -> Option<u64> {
         None
     }
@@ -81,7 +75,6 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     fn truncate(&self, len: u64) -> io::Result<()>;
     fn len(&self) -> io::Result<u64>;
     /// Returns how many bytes that are durable already must be written again if the file grows.
-    #[doc(hidden)]
     fn bytes_rewritten_by_append(&self) -> u64 {
         0
     }

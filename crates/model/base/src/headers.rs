@@ -83,7 +83,6 @@ impl PackedHeaders {
     }
 
     /// Returns what [`PackedHeaders::split_from`] takes, without a copy.
-    #[doc(hidden)]
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         self.bytes.clone()

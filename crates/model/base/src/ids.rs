@@ -82,7 +82,6 @@ pub struct Position(pub u64);
 
 impl Position {
     /// No record has it. A replay names it in place of its dead letter, so that the journal marks none as replayed.
-    #[doc(hidden)]
     pub const NO_DEAD_LETTER: Self = Self(u64::MAX);
 }
 

@@ -7,7 +7,6 @@
 
 pub mod backoff;
 pub mod blocking;
-mod compat;
 pub mod condition;
 pub mod disk;
 mod event;

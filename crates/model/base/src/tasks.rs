@@ -47,7 +47,6 @@ impl Tasks {
     }
 
     /// Returns a handle of this group whose tasks run on `runtime`. They stop with the others.
-    #[doc(hidden)]
     #[must_use]
     pub fn running_on(&self, runtime: Handle) -> Self {
         Self {
@@ -77,7 +76,6 @@ impl Tasks {
     }
 
     /// Like [`Tasks::spawn`], but drops `work` when the group is asked to stop.
-    #[doc(hidden)]
     pub fn spawn_until_stopped(
         &self,
         name: &'static str,

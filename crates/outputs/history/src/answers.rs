@@ -47,7 +47,6 @@ impl History {
     }
 
     /// Answers the first search of each of a namespace's Ingestors, after one wait for all their histories.
-    #[doc(hidden)]
     pub async fn answer_searches(
         &self,
         scope: &Scope,

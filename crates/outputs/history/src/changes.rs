@@ -59,7 +59,6 @@ impl History {
     }
 
     /// Notes that the dead letter of this copy was queued again.
-    #[doc(hidden)]
     pub fn note_retry(&self, scope: &Scope, copy: &Event) {
         if let Some(remark) = self.remark_on(copy) {
             self.keep(&scope.namespace, &remark.by(Action::Retried, &scope.user));

@@ -126,7 +126,6 @@ impl KeptEvent {
         Some(name.chars().take(MAX_TYPE_CHARS).collect())
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn to_wire(
         &self,

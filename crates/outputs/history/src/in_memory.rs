@@ -20,7 +20,6 @@ pub(crate) type Delivered = Vec<(KeptEvent, Vec<Delivery>)>;
 
 impl History {
     /// Returns the Ingestor `namespace/name` if `scope` may see it, with or without a history.
-    #[doc(hidden)]
     #[must_use]
     pub fn find_any_ingestor(&self, scope: Option<&Scope>, name: &str) -> Option<IngestorUid> {
         self.ingestors(scope).remove(name)

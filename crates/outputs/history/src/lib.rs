@@ -19,7 +19,6 @@ mod event;
 mod filter;
 mod first_copies;
 mod in_memory;
-#[doc(hidden)]
 pub mod mistakes;
 mod moves;
 mod names;
@@ -29,7 +28,6 @@ mod recorder;
 mod removed;
 mod resend;
 mod routes;
-#[doc(hidden)]
 pub mod rows;
 mod search;
 mod shared_limit;
@@ -52,7 +50,6 @@ use std::{
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-#[doc(hidden)]
 pub use decide::forward::records::annotate_packed;
 
 pub use self::{
@@ -96,7 +93,6 @@ pub struct Options {
 }
 
 /// Says where a history is kept among the other histories of its gateway.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Placement {
@@ -105,12 +101,10 @@ pub struct Placement {
     /// Shares [`Options::max_bytes`] with the other histories.
     pub limit: SharedLimit,
     /// Makes its searches take turns with those of other histories.
-    #[doc(hidden)]
     pub search_turns: SearchTurns,
     /// Time after the start for which it stays out of that limit.
     pub exempt_for: Duration,
     /// True if nobody chose [`Options::max_bytes`]. A history that is larger at the start then keeps its size.
-    #[doc(hidden)]
     pub has_default_limit: bool,
 }
 
@@ -120,13 +114,11 @@ pub trait IngestorTable: FactSource {
     fn set_history_states(&self, states: HashMap<IngestorUid, HistoryState>);
 
     /// Replaces or removes the states of some histories. Returns false if the table can only replace all.
-    #[doc(hidden)]
     fn update_history_states(&self, _changed: HashMap<IngestorUid, Option<HistoryState>>) -> bool {
         false
     }
 
     /// Returns the namespace of the Destination to which an Ingestor subscribes.
-    #[doc(hidden)]
     fn publishers_namespace(&self, _subscriber: &IngestorUid) -> Option<String> {
         None
     }
@@ -180,7 +172,6 @@ impl History {
     }
 
     /// Starts as [`History::start`] does, with a rule for removed histories.
-    #[doc(hidden)]
     pub fn start_with(
         options: Options,
         removal: Removal,
@@ -199,7 +190,6 @@ impl History {
     }
 
     /// Starts as [`History::start_with`] does, as one of several histories of a gateway.
-    #[doc(hidden)]
     pub fn start_at(
         placement: Placement,
         options: Options,
@@ -265,14 +255,12 @@ impl History {
     }
 
     /// Returns where the queues of Destinations leave their attempts.
-    #[doc(hidden)]
     #[must_use]
     pub fn attempt_buffer(&self) -> Arc<AttemptBuffer> {
         Arc::clone(&self.attempts)
     }
 
     /// Returns where the queues of Destinations get the requests of users.
-    #[doc(hidden)]
     #[must_use]
     pub fn queue_requests(&self) -> Arc<QueueRequests> {
         Arc::clone(&self.queue_requests)

@@ -13,7 +13,6 @@ use journal::forward::ForwardQueues;
 
 impl History {
     /// Lets this history show what becomes of its events in the journal of `other`. Call it before each move.
-    #[doc(hidden)]
     pub fn follow_moves_to(&self, other: &Arc<Self>) {
         *self.moves_to.lock() = Arc::downgrade(other);
         let tallies = self.gateway.queues.tallies().into_iter();

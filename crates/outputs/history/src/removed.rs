@@ -48,7 +48,6 @@ impl History {
     }
 
     /// Returns the history's part of the answer.
-    #[doc(hidden)]
     pub async fn coverage(
         &self,
         scope: &Scope,

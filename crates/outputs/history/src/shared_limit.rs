@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use base::LogId;
 
 /// Sizes of the histories that share a limit, in bytes.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct SharedLimit(Arc<Mutex<HashMap<LogId, u64>>>);
 

@@ -95,7 +95,6 @@ pub(crate) struct Store {
 }
 
 /// Time at which the files of an Ingestor are deleted once it, or its `keepFor`, is removed.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Removal {

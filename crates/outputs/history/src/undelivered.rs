@@ -36,7 +36,6 @@ use ops::{
 const TIME_SLICE: Duration = Duration::from_secs(1);
 
 /// One namespace's view of a journal.
-#[doc(hidden)]
 #[derive(Debug)]
 pub struct Undelivered<'a> {
     history: &'a History,

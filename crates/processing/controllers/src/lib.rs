@@ -4,7 +4,6 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-mod compat;
 pub mod conditions;
 mod context;
 pub mod destinations;

@@ -90,13 +90,11 @@ impl Sources {
     }
 
     /// Lets an Ingestor's source read all objects again, because some of their findings have no Observation.
-    #[doc(hidden)]
     pub fn request_round(&self, uid: &IngestorUid) {
         self.states.lock().requested_rounds.insert(uid.clone());
     }
 
     /// Returns the condition `Degraded` that an Ingestor's `onChangeOf` causes.
-    #[doc(hidden)]
     pub fn change_problem(&self, uid: &IngestorUid) -> Option<ConditionState> {
         self.states.lock().change_problems.get(uid).cloned()
     }
@@ -254,6 +252,3 @@ fn enabled_source(ingestor: &Ingestor) -> Option<ClusterSource<'_>> {
     let source = ingestor.spec.source.in_cluster()?;
     ingestor.spec.enabled.then_some(source)
 }
-
-#[doc(hidden)]
-pub use crate::compat::sources::*;

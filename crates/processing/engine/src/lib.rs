@@ -12,7 +12,6 @@
 
 pub mod backlog;
 mod closed_endpoints;
-mod compat;
 mod context;
 mod exhausted_epochs;
 mod follow;
@@ -39,6 +38,3 @@ mod worker;
 pub mod writer;
 
 pub use controllers::{ingestors, sources};
-
-#[doc(hidden)]
-pub use crate::compat::*;

@@ -453,6 +453,3 @@ impl EventBuffer {
 
 #[cfg(test)]
 pub(crate) mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::queue::*;

@@ -84,9 +84,6 @@ impl FinishedRequests {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::redelivery::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

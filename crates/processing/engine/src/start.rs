@@ -263,7 +263,6 @@ impl Handle {
     }
 
     /// Sets the region that notices about failing deliveries name. Call it before this core owns a bucket.
-    #[doc(hidden)]
     pub fn set_region(&self, region: &str) {
         let mut own = self.shared.region.lock();
         region.clone_into(&mut own);

@@ -490,6 +490,3 @@ fn saturating_i64(count: u64) -> i64 {
 
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::status::*;

@@ -113,6 +113,3 @@ pub fn verdict_after_dry_run(dry_run: Result<(), &Failure>) -> Verdict {
 
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::verdict::*;

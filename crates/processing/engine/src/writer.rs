@@ -447,9 +447,6 @@ impl WriteError {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::writer::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

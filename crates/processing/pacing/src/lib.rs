@@ -5,7 +5,6 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod account;
-mod compat;
 pub mod hold;
 pub mod limiter;
 pub mod pace;

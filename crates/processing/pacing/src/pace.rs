@@ -194,6 +194,3 @@ impl Default for ConcurrencyLimit {
 
 #[cfg(test)]
 mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::pace::*;

@@ -129,6 +129,3 @@ impl FromArgMatches for Flags {
         Ok(())
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::flags::*;

@@ -10,7 +10,6 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod bounds;
-mod compat;
 mod duration;
 pub mod flags;
 mod layers;
@@ -113,7 +112,6 @@ impl Config {
     }
 
     /// Returns the name of this process's Pod, or of the machine if no Pod is configured: in a Pod they are the same.
-    #[doc(hidden)]
     #[must_use]
     pub fn pod_name(&self) -> String {
         self.fleet.pod_name.clone().unwrap_or_else(|| {
@@ -159,6 +157,3 @@ impl Config {
             .unwrap_or_else(|| self.data_dir.join("kubeconfig"))
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::*;

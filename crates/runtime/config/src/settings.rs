@@ -135,7 +135,7 @@ macro_rules! settings {
         pub struct $name:ident in $part:ident {
             $(
                 $(#[doc = $help:literal])+
-                $flag:literal $roles:ident $form:expr => $(#[$attribute:meta])? $field:ident: $type:ty = $default:expr,
+                $flag:literal $roles:ident $form:expr => $field:ident: $type:ty = $default:expr,
             )+
             $(
                 no flag:
@@ -148,7 +148,7 @@ macro_rules! settings {
             with_defaults! {
                 $(#[$about])*
                 pub struct $name {
-                    $($(#[doc = $help])+ $(#[$attribute])? pub $field: $type = $default,)+
+                    $($(#[doc = $help])+ pub $field: $type = $default,)+
                     $($(#[$about_hidden])+ pub $hidden: $hidden_type = $hidden_default,)*
                 }
             }
@@ -370,17 +370,17 @@ settings! {
         "store-interval" GATEWAY "TIME" => interval: Duration = Duration::from_millis(50),
         /// 1, 2 or 3, each with fewer uploads. Version 0.6.0 can't read 3, and no journal goes back. By default,
         /// journals keep their format, and a new prefix gets 3
-        "store-format" GATEWAY "NUMBER" => #[doc(hidden)] format: Option<u8> = None,
+        "store-format" GATEWAY "NUMBER" => format: Option<u8> = None,
         /// lz4 or off, from format 2 on. The sizes of compressed objects reveal a little about their content
         "store-compression" GATEWAY "CODEC" =>
-            #[doc(hidden)] compression: StoreCompression = StoreCompression::Lz4,
+            compression: StoreCompression = StoreCompression::Lz4,
         /// Name of this gateway's own journal in the store; default: the host's name
         "store-journal" GATEWAY "NAME" => journal: Option<String> = None,
         /// Store of another cluster, from which `zen-fabric recover NAME` can move events. The URL may have parameters,
         /// such as region, endpoint and account. Repeat the flag, or separate entries by commas
         "external-store" GATEWAY "NAME=URL" => external: Option<String> = None,
         /// All names that the gateways' Pods can have. The leader then marks a lost gateway's Pod as not ready
-        "mark-lost-gateways" REPLICA "POD,…" => #[doc(hidden)] gateway_pods: Option<String> = None,
+        "mark-lost-gateways" REPLICA "POD,…" => gateway_pods: Option<String> = None,
     }
 
     /// Settings of the ring, which gives each delivery one gateway that stores it. The cluster's name is here too, since
@@ -394,10 +394,10 @@ settings! {
         /// Port for other gateways of the ring, on --journal-bind
         "ring-port" SERVED "PORT" => port: u16 = 8088,
         /// Number of gateways of the ring that store the events of one endpoint; 0 means all
-        "ring-gateways-per-endpoint" SERVED "NUMBER" => #[doc(hidden)] gateways_per_endpoint: usize = 0,
+        "ring-gateways-per-endpoint" SERVED "NUMBER" => gateways_per_endpoint: usize = 0,
         /// Name that begins each title in Slack, Teams and PagerDuty, and each key of an incident. Without it, default
         /// keys begin with a hash of the UID of kube-system
-        "cluster-name" GATEWAY "NAME" => #[doc(hidden)] cluster_name: Option<String> = None,
+        "cluster-name" GATEWAY "NAME" => cluster_name: Option<String> = None,
     }
 
     /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.

@@ -44,7 +44,6 @@ impl Value for StoreMode {
 
 /// Says how a gateway compresses what it uploads from format 2 on, and bodies in format 3.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub enum StoreCompression {
     Lz4,
@@ -130,7 +129,6 @@ fn check_external(store: &Store, problems: &mut Problems) {
 
 impl Store {
     /// Returns the name and the URL of each external store.
-    #[doc(hidden)]
     pub fn external_stores(&self) -> impl Iterator<Item = (&str, &str)> {
         let entries = self.external.iter().flat_map(|all| all.split(','));
         let entries = entries.map(str::trim).filter(|entry| !entry.is_empty());

@@ -190,6 +190,3 @@ impl Fault {
         Some(Refusal::plain(code, reason, message))
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::faults::*;

@@ -16,7 +16,6 @@
 #![warn(missing_docs)]
 
 mod builtin;
-mod compat;
 mod definition;
 mod discovery;
 pub mod faults;

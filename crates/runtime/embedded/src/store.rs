@@ -441,6 +441,3 @@ fn encode_for_client(kind: &Kind, stored: &StoredObject) -> Bytes {
 
 #[cfg(test)]
 pub(crate) mod tests;
-
-#[doc(hidden)]
-pub use crate::compat::store::*;

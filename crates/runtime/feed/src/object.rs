@@ -12,7 +12,6 @@ use serde_json::value::RawValue;
 use crate::Version;
 
 /// Begins the id of each event that an object becomes, and of no other.
-#[doc(hidden)]
 pub const EVENT_ID_PREFIX: &str = "object/";
 
 /// One version of a Kubernetes object.

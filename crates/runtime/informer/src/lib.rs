@@ -41,7 +41,6 @@
 //! With `batch` alone an informer does one thing at a time. [`Informer::ask`], [`Informer::next`] and
 //! [`Informer::take`] are the steps of `batch`, for a loop that also waits for other things.
 
-mod compat;
 mod shared;
 
 use std::{fmt, time::Instant};
@@ -236,6 +235,3 @@ async fn read_event(lines: &mut Lines<Body>) -> InformerEvent {
         }),
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::*;

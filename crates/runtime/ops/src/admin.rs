@@ -291,9 +291,6 @@ async fn serve_connection(
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::admin::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -43,9 +43,6 @@ impl<W: Write> Write for Escaped<W> {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::escaped::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,7 +5,6 @@
 pub mod admin;
 pub mod audit;
 pub mod clock;
-mod compat;
 pub mod delivery_span;
 pub mod erasure;
 pub mod escaped;
@@ -23,11 +22,9 @@ pub mod recovery;
 pub mod samples;
 pub mod search_terms;
 pub mod shutdown;
-#[doc(hidden)]
 pub mod tap;
 pub mod telemetry;
 pub mod threads;
-#[doc(hidden)]
 pub mod traffic;
 pub mod trial;
 pub mod undelivered;

@@ -121,9 +121,6 @@ pub fn without_object_names(registry: Registry) -> prometheus::Result<Registry> 
     Ok(view)
 }
 
-#[doc(hidden)]
-pub use crate::compat::metrics::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

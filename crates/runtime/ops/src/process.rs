@@ -27,6 +27,3 @@ pub fn lower_thread_priority() -> io::Result<()> {
     rustix::process::nice(10)?;
     Ok(())
 }
-
-#[doc(hidden)]
-pub use crate::compat::process::*;

@@ -101,7 +101,6 @@ impl Recent {
     }
 
     /// Like [`Recent::copy`], for the form that a gateway has.
-    #[doc(hidden)]
     #[must_use]
     pub fn copy_packed(&self, event: &PackedEvent) -> Option<(Event, bool)> {
         if !self.is_on() || !self.store.lock().take_copy_budget(event) {
@@ -136,7 +135,6 @@ impl Recent {
         matching.take(limit).cloned().collect()
     }
 
-    #[doc(hidden)]
     pub fn forget(&self, ingestor: &IngestorUid) {
         let mut store = self.store.lock();
         while store.by_ingestor.contains_key(ingestor) {
@@ -213,6 +211,3 @@ impl RecentEvent {
         crate::tap::size_of_event(&self.record.event)
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::recent::*;

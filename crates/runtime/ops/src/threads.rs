@@ -53,7 +53,6 @@ impl Threads {
     }
 
     /// Returns a handle of `group` whose tasks run on the threads of this runtime.
-    #[doc(hidden)]
     #[must_use]
     pub fn tasks_of(&self, group: &Tasks) -> Tasks {
         group.running_on(self.handle.clone())

@@ -43,7 +43,6 @@ pub struct HealthReport {
 }
 
 /// A [`HealthReport`], with the facts by which `check` tells each problem only once.
-#[doc(hidden)]
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct DetailedReport {

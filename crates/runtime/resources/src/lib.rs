@@ -3,7 +3,6 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-mod compat;
 pub mod deadlines;
 mod discovery;
 pub mod health;

@@ -270,9 +270,6 @@ fn find_resource(body: &[u8], resource: &str) -> KindDiscovery {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::objects::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

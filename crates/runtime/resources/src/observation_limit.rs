@@ -36,7 +36,6 @@ pub struct Decision {
 }
 
 /// The Observations that a sweep has left in the cluster.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StoredCensus {
@@ -129,13 +128,11 @@ impl DecisionLease {
     }
 
     /// Reads the result of the last sweep that any core has stored.
-    #[doc(hidden)]
     pub async fn read_census(&self, client: &Client) -> Result<Option<StoredCensus>, Failure> {
         Ok(self.of_census().read_annotation(client).await?.0)
     }
 
     /// Stores the result of a sweep. Fails with 409 if another core does so at the same time.
-    #[doc(hidden)]
     pub async fn store_census(
         &self,
         client: &Client,

@@ -203,7 +203,6 @@ impl Observations {
     }
 
     /// Deletes as [`Self::delete`] does. With a `version`, it also fails with 409 if the Observation has changed since.
-    #[doc(hidden)]
     pub async fn delete_version(
         &self,
         namespace: &str,

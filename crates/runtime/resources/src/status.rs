@@ -13,7 +13,6 @@ use kube::{Client, Resource, core::ObjectMeta};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-#[doc(hidden)]
 pub use self::limit::{WriteLimit, WriteTurn};
 use api::{
     Ingestor, IngestorStatus, Owner,

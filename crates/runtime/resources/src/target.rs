@@ -48,7 +48,6 @@ pub struct Found {
 
 impl Found {
     /// Returns the same kind in another namespace, or with `None` in all. It serves only to ask for [`Access`].
-    #[doc(hidden)]
     #[must_use]
     pub fn in_namespace(&self, namespace: Option<String>) -> Self {
         Self {

@@ -36,7 +36,6 @@ const TEMPORARY_FAILURES: [&str; 3] = [
 ];
 
 /// What a caller can use instead of a lookup that is slow, or fails temporarily.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Fallback {
     /// True if TLS verifies the name. Otherwise only old loopback addresses are safe: others may have a new owner.
@@ -46,7 +45,6 @@ pub struct Fallback {
 }
 
 /// How the process has got along without DNS since its start.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FallbackCounts {
     pub old_answers: u64,

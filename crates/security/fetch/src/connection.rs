@@ -90,13 +90,11 @@ impl KeepAlive {
     }
 
     /// Has the connection replaced by the next request, if that finds the host's addresses in time.
-    #[doc(hidden)]
     pub const fn expire(&mut self) {
         self.replacement = Replacement::Due;
     }
 
     /// After a request, this means that DNS fails.
-    #[doc(hidden)]
     #[must_use]
     pub const fn is_expired(&self) -> bool {
         !matches!(self.replacement, Replacement::NotDue)

@@ -119,7 +119,6 @@ impl SsrfGuard {
     }
 
     /// Returns a direct client that shares this one's limits, and reaches only each request's `extra_networks`.
-    #[doc(hidden)]
     #[must_use]
     pub fn confined(&self) -> Self {
         Self {
@@ -139,7 +138,6 @@ impl SsrfGuard {
     }
 
     /// Makes the client find every host at these addresses, without DNS. They are checked like any others.
-    #[doc(hidden)]
     #[must_use]
     pub fn at(mut self, addresses: Arc<[IpAddr]>) -> Self {
         self.known_addresses = Some(addresses);

@@ -72,7 +72,6 @@ pub trait Resolve: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Like [`Resolve::resolve_for`], for a caller that says what it can use while DNS fails.
-    #[doc(hidden)]
     fn resolve_or_fall_back<'a>(
         &'a self,
         namespace: &'a str,
@@ -96,7 +95,6 @@ pub struct SystemResolver;
 static LOOKUPS: LazyLock<lookups::Lookups> = LazyLock::new(lookups::Lookups::default);
 
 impl SystemResolver {
-    #[doc(hidden)]
     #[must_use]
     pub fn fallback_counts() -> FallbackCounts {
         LOOKUPS.answers.lock().counts.clone()
@@ -199,7 +197,6 @@ pub enum Error {
 
 impl Error {
     /// Returns whether the connection ended without a response, as when the host crashes. A TLS alert is a response.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_broken_connection(&self) -> bool {
         let Self::Http { source, .. } = self else {

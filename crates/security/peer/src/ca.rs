@@ -318,9 +318,6 @@ fn write_error(path: &Path) -> impl FnOnce(io::Error) -> Error {
     move |source| Error::Write { path, source }
 }
 
-#[doc(hidden)]
-pub use crate::compat::ca::*;
-
 #[cfg(test)]
 mod tests {
     use rustls::pki_types::{CertificateDer, pem::PemObject as _};

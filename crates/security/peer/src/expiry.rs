@@ -38,6 +38,3 @@ pub fn has_key(pem: &str, public_key: &[u8]) -> bool {
         },
     )
 }
-
-#[doc(hidden)]
-pub use crate::compat::expiry::*;

@@ -228,9 +228,6 @@ impl fmt::Display for ExpectedPeer {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::identity::*;
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

@@ -17,7 +17,6 @@
 
 pub mod ca;
 pub mod clients;
-mod compat;
 mod connect;
 pub mod expiry;
 pub mod identity;
@@ -37,6 +36,3 @@ pub use identity::{ExpectedPeer, PeerIdentity, Role};
 pub use region::{Region, pairs_sharing_ca};
 pub use serve::{Allowed, Bounds, serve, serve_changing};
 pub use tls::{Credentials, Files};
-
-#[doc(hidden)]
-pub use crate::compat::*;

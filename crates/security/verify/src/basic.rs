@@ -139,6 +139,3 @@ fn split_credentials(credentials: &[u8]) -> Option<(&[u8], &[u8])> {
     let colon = credentials.iter().position(|byte| *byte == b':')?;
     Some((credentials.get(..colon)?, credentials.get(colon + 1..)?))
 }
-
-#[doc(hidden)]
-pub use crate::compat::basic::*;

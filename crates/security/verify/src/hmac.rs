@@ -121,7 +121,6 @@ impl Hmac {
     ///
     /// # Errors
     /// The body is no JSON, or the secret can't be used.
-    #[doc(hidden)]
     pub fn sign_body(
         config: &HmacAuth,
         secret: &[u8],

@@ -10,7 +10,6 @@ pub mod basic;
 pub mod bitbucket;
 pub mod body_mac;
 mod certificates;
-mod compat;
 mod entries;
 mod erased;
 pub mod github;
@@ -27,7 +26,6 @@ pub mod none;
 mod padding;
 pub mod pagerduty;
 mod paypal;
-#[doc(hidden)]
 pub mod pointer;
 mod public_key;
 mod read;
@@ -410,7 +408,6 @@ impl Verifier {
     }
 
     /// Returns the HMAC of anybody's token by the first key. The caller must keep it from passing as a signature.
-    #[doc(hidden)]
     #[must_use]
     pub fn mac_of_token(&self, token: &str) -> Option<Vec<u8>> {
         self.scheme.mac_of_token(token)
@@ -458,6 +455,3 @@ fn is_placeholder(secret: &[u8]) -> bool {
     let secret = base::secret::trimmed_bytes(secret);
     secret.starts_with(b"<") && secret.ends_with(b">") && secret.contains(&b' ')
 }
-
-#[doc(hidden)]
-pub use crate::compat::*;

@@ -143,7 +143,6 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     }
 
     /// Returns the HMAC of a token by the first key. `None`: the scheme has no such key.
-    #[doc(hidden)]
     fn mac_of_token(&self, _token: &str) -> Option<Vec<u8>> {
         None
     }

@@ -20,7 +20,6 @@ pub fn github(key: &[u8], body: &[u8]) -> String {
 }
 
 /// Returns the SHA-256 of an event's body, by the same fast code as its HMAC.
-#[doc(hidden)]
 #[must_use]
 pub fn payload_digest(body: &[u8]) -> PayloadDigest {
     let digest = digest(&SHA256, body);

@@ -63,6 +63,3 @@ impl SignatureFormat {
         }
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::written::*;

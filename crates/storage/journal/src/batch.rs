@@ -82,6 +82,3 @@ impl From<AppendError> for BatchError {
         }
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::batch::*;

@@ -108,9 +108,6 @@ impl<K: Clone + Eq + Hash> Changes<K> {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::changes::*;
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;

@@ -37,7 +37,6 @@ pub enum SecretState {
 pub const MAY_READ: &str = "bind the ClusterRole zen-fabric-gateway-secrets in this namespace, by `kubectl apply -f deploy/rbac/secrets.yaml -n` and its name, or by `gateway.secretNamespaces` of the chart";
 
 /// Says how to let gateways read one object, or else all of its namespace. `kind` is `secret` or `configmap`.
-#[doc(hidden)]
 #[must_use]
 pub fn how_to_grant(kind: &str, name: &str) -> String {
     format!(
@@ -128,7 +127,6 @@ pub struct RefusalCounter {
 }
 
 /// Repeated deliveries that a gateway has acknowledged and dropped since it started.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RepeatCounts {
@@ -215,7 +213,6 @@ pub struct ForwardState {
 
 impl ForwardState {
     /// Returns `failure` as people read it, with the event that may have caused it.
-    #[doc(hidden)]
     #[must_use]
     pub fn explained_failure(&self) -> Option<ForwardProblem> {
         let mut failure = self.failure.clone()?;
@@ -232,7 +229,6 @@ impl ForwardState {
 }
 
 /// The dead letters of a forward queue.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LetterReport {
@@ -279,7 +275,6 @@ pub struct JournalUsage {
     pub dead_letters: u64,
     /// Part of them that the mapping has failed on, and that nobody has cancelled. `None`: a gateway before 0.7.0 has
     /// some dead letters, or there are none.
-    #[doc(hidden)]
     pub unhandled_mapping_letters: Option<u64>,
     /// Number of unhandled dead letters that deleted Ingestors of the same name have left.
     pub inherited_letters: u64,
@@ -288,7 +283,6 @@ pub struct JournalUsage {
     /// Whole tenths of the share that failed events take.
     pub letter_share_tenths: u32,
     /// True if ids of deliveries were recently forgotten before their window had ended.
-    #[doc(hidden)]
     pub forgets_ids: bool,
 }
 
@@ -394,6 +388,3 @@ pub trait FactSource: Send + Sync + fmt::Debug + 'static {
     /// Returns a counter that rises whenever the state of an Ingestor changes, so that a reader can wait for it.
     fn changes(&self) -> tokio::sync::watch::Receiver<u64>;
 }
-
-#[doc(hidden)]
-pub use crate::compat::facts::*;

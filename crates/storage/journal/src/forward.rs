@@ -21,7 +21,6 @@ use base::{
 
 /// Longest time for which the record of a delivery waits to share a commit. With the commit's own time, that is 1 s. It
 /// is shorter than the store's wait with the history's files, so that both leave together.
-#[doc(hidden)]
 pub const MAX_DEFERRAL: Duration = Duration::from_millis(900);
 
 /// A copy of an event that waits in a forward queue.
@@ -45,10 +44,8 @@ pub struct LetterCounts {
     /// Bytes of the Ingestor's share that those take which never give way.
     pub share_bytes: u64,
     /// Part of `unreplayed` that has expired, and that nobody has cancelled.
-    #[doc(hidden)]
     pub expired: u64,
     /// When an event has last failed or expired. `None`: no unreplayed dead letter is left.
-    #[doc(hidden)]
     pub last_given_up_at: Option<Millis>,
     /// Dead letters that `zen-fabric events discard` has removed. The position covers the waiting events too.
     pub discarded: Option<RemovedLetters>,
@@ -95,7 +92,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     fn tallies(&self) -> Vec<(QueueId, Tally)>;
 
     /// Like [`Self::tallies`], for the queues of one Ingestor.
-    #[doc(hidden)]
     fn tallies_of(&self, ingestor: &IngestorUid) -> Vec<(QueueId, Tally)> {
         let mut all = self.tallies();
         all.retain(|(queue, _)| {
@@ -108,7 +104,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
 
     /// Returns the next cursor, and the Ingestors whose counts, specs or queues may have changed since `cursor`. One
     /// may be named several times.
-    #[doc(hidden)]
     fn changed_since(&self, _cursor: Cursor) -> (Cursor, ChangeSet<IngestorUid>) {
         (Cursor::default(), ChangeSet::All)
     }
@@ -139,7 +134,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     ) -> BoxFuture<'a, Result<Vec<Option<Event>>, SubscriptionError>>;
 
     /// Reads events like [`ForwardQueues::read`], without a copy of each header.
-    #[doc(hidden)]
     fn read_packed<'a>(
         &'a self,
         queue: &'a QueueId,
@@ -152,7 +146,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Reads events like [`ForwardQueues::read`], each with its entry. Gateways read only this way.
-    #[doc(hidden)]
     fn read_stored<'a>(
         &'a self,
         queue: &'a QueueId,
@@ -169,7 +162,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     ) -> BoxFuture<'a, Result<(), SubscriptionError>>;
 
     /// Like [`ForwardQueues::mark_sent`]. If syncs are costly, it waits up to `deferral` for a commit that happens anyway.
-    #[doc(hidden)]
     fn mark_sent_deferred<'a>(
         &'a self,
         queue: &'a QueueId,
@@ -181,7 +173,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
 
     /// Stores durably that another journal has taken these events. They count as `deduplicated`, which no other copy
     /// does, so that nobody takes them for delivered.
-    #[doc(hidden)]
     fn mark_moved<'a>(
         &'a self,
         _queue: &'a QueueId,
@@ -192,25 +183,21 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Returns the part of the journal that takes events for subscribers. `None`: it has none.
-    #[doc(hidden)]
     fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
         None
     }
 
     /// `None`: this journal can't erase events.
-    #[doc(hidden)]
     fn erasure(&self) -> Option<&dyn ErasableLog> {
         None
     }
 
     /// Returns whether somebody waits for the outcome of this copy, as a sender does with `response.after`.
-    #[doc(hidden)]
     fn is_awaited(&self, _position: Position) -> bool {
         false
     }
 
     /// Ends the deferral of the marks of all queues at once. The future ends with their commit, and may be dropped.
-    #[doc(hidden)]
     fn commit_deferred(&self) -> BoxFuture<'static, ()> {
         async {}.boxed()
     }
@@ -226,7 +213,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
 
     /// Makes a cancelled one of the dead letter of an event, and puts `remark` before its message. Returns false if the
     /// event has none that nobody has replayed.
-    #[doc(hidden)]
     fn cancel_letter<'a>(
         &'a self,
         _position: Position,
@@ -248,7 +234,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
 
     /// Waits until the queue's namespace may add a large write of its own to the journal's next commit, as the history
     /// does. The turn must be kept until that commit is durable. `None`: this journal has no such turns.
-    #[doc(hidden)]
     fn wait_for_large_turn<'a>(&'a self, _queue: &'a QueueId) -> BoxFuture<'a, Option<FairGuard>> {
         async { None }.boxed()
     }
@@ -269,13 +254,11 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Returns when the waiting events of a queue or an Ingestor were accepted. `None`: there are more than `limit`.
-    #[doc(hidden)]
     fn waiting_times(&self, _queue: &QueueId, _limit: usize) -> Option<Vec<Millis>> {
         None
     }
 
     /// Returns the unreplayed dead letters of queues or Ingestors with their events' times, without reading from disk.
-    #[doc(hidden)]
     fn unreplayed_letters(&self, _queues: &[QueueId]) -> Vec<(Millis, LetterId)> {
         Vec::new()
     }
@@ -300,7 +283,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Returns the Ingestors that have lost ids of deliveries for lack of room, at or after this time.
-    #[doc(hidden)]
     fn evicted_ids_since(&self, _since: Millis) -> Vec<IngestorUid> {
         Vec::new()
     }

@@ -165,6 +165,3 @@ pub struct Share {
     /// Maximum size of the Ingestor's unfinished events, in bytes.
     pub limit: u64,
 }
-
-#[doc(hidden)]
-pub use crate::compat::*;

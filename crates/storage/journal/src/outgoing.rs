@@ -85,6 +85,3 @@ pub enum NotSent {
 pub trait Sender: Send + Sync + fmt::Debug + 'static {
     fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>>;
 }
-
-#[doc(hidden)]
-pub use crate::compat::outgoing::*;

@@ -89,7 +89,6 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Stores a group like [`Log::append_group`] or [`Log::append_filtered_group`], without a copy of each header.
-    #[doc(hidden)]
     fn append_packed_group(
         self: Arc<Self>,
         copies: &[PackedEvent],
@@ -105,7 +104,6 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Returns the way by which gateways store events. `None`: they call the methods above.
-    #[doc(hidden)]
     fn appender(&self) -> Option<Arc<dyn Appender>> {
         None
     }
@@ -238,6 +236,3 @@ pub trait IngestorStates: Send + Sync + fmt::Debug + 'static {
     /// Returns the decision spec for an Ingestor's new events. `None`: there is none, or the gateway can't be asked.
     fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
 }
-
-#[doc(hidden)]
-pub use crate::compat::port::*;

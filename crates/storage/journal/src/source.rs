@@ -325,6 +325,3 @@ impl Intake for Local {
         .boxed()
     }
 }
-
-#[doc(hidden)]
-pub use crate::compat::source::*;

@@ -102,7 +102,6 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
 }
 
 /// `None`: the gateway is too old to tell.
-#[doc(hidden)]
 #[must_use]
 pub fn unhandled_mapping_letters(usage: &JournalUsage) -> Option<u64> {
     usage

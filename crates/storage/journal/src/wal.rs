@@ -75,7 +75,6 @@ pub use entry::{CompressedBody, StoredEvent};
 #[cfg(feature = "testing")]
 pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};
-#[doc(hidden)]
 pub use purge::{PurgeLimit, PurgeStep};
 pub use recover::RecoverError;
 pub use stage::shares::COMMIT_SHARE_BYTES;

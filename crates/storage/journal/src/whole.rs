@@ -52,7 +52,6 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Stores an event with its copies, as [`Log::append_packed_group`] does.
-    #[doc(hidden)]
     fn append_packed_group(
         self: Arc<Self>,
         copies: &[PackedEvent],
@@ -68,7 +67,6 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
     }
 
     /// Returns the way by which gateways store events. `None`: they call the methods above.
-    #[doc(hidden)]
     fn appender(&self) -> Option<Arc<dyn Appender>> {
         None
     }

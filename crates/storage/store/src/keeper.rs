@@ -207,7 +207,6 @@ impl Keeper {
     }
 
     /// Lets each held journal begin a checkpoint within a second, so that its next holder reads few commits.
-    #[doc(hidden)]
     pub fn request_checkpoints(&self) {
         let view = self.0.view.lock();
         for tenure in view.journals.values().filter_map(Journal::tenure) {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cluster::brokers::{Broker, Kind, Mode, Topic};
 use harness::{
     clock::Moment,
     error::{Attempt as _, Error, Result},
@@ -10,7 +11,6 @@ use harness::{
     sender::HttpClient,
 };
 use serde_json::{Value, json};
-use zen_fabric::testing::brokers::{Broker, Kind, Mode, Topic};
 
 use super::{CONNECTIONS, Cost, TURNS, dropper, forwarder};
 use crate::{

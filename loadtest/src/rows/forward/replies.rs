@@ -8,8 +8,8 @@ use harness::{
     receiver::{HEALTHY, Receiver},
     report::{Bar, Measured, Results, format_number, percentile},
 };
+use ops::samples::Samples;
 use serde_json::json;
-use zen_fabric::ops::samples::Samples;
 
 use super::forwarder;
 use crate::{

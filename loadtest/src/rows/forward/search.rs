@@ -8,6 +8,7 @@ use base::{
     IngestorUid,
     time::{Clock as _, SystemClock},
 };
+use cluster::store::{Link, Store};
 use harness::{
     clock::{Moment, millis},
     endpoints::LOAD,
@@ -18,7 +19,6 @@ use harness::{
 };
 use http::Method;
 use serde_json::json;
-use zen_fabric::testing::store::{Link, Store};
 
 use self::files::{DESTINATION, FAILED, History, INGESTOR, RARE, RARE_TYPE, senders_id};
 use super::forwarder;

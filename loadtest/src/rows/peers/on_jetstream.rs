@@ -12,6 +12,8 @@ use std::{
 };
 
 use async_nats::jetstream;
+use base::testing::provided;
+use cluster::Process;
 use futures::TryStreamExt as _;
 use harness::{
     endpoints::SECRET,
@@ -21,7 +23,6 @@ use harness::{
     sender::HttpClient,
 };
 use tempfile::TempDir;
-use zen_fabric::testing::{cluster::Process, provided};
 
 use super::{CONNECTIONS, Running};
 use crate::generator::{Requests, Sender};

@@ -7,6 +7,7 @@ pub(crate) mod real_day;
 use std::{rc::Rc, sync::Arc, time::Duration};
 
 use chaos::bed::forwarding::{ForwardingFleet, Setup, unordered};
+use cluster::store::{Link, Traffic};
 use harness::{
     clock::Moment,
     error::{Attempt as _, Error, Result},
@@ -14,7 +15,6 @@ use harness::{
     report::{Bar, Measured, Results, format_number, percentile},
 };
 use serde_json::json;
-use zen_fabric::testing::store::{Link, Traffic};
 
 use super::{
     Running,

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use base::testing::provided;
 use harness::{
     error::{Attempt as _, Error, Result},
     ledger::count,
@@ -11,7 +12,6 @@ use harness::{
     report::{Bar, Identity, Measured, Results},
 };
 use serde_json::json;
-use zen_fabric::testing::provided;
 
 use crate::{
     generator::{Requests, SendMode, Sender, Window},

@@ -6,8 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use cluster::machine;
 use serde::{Deserialize, Serialize};
-use zen_fabric::testing::machine;
 
 use super::{Identity, Measured};
 use crate::error::{Attempt as _, Result};

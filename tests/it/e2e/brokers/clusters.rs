@@ -1,7 +1,7 @@
 //! Kills each member of a cluster of three under load.
 
+use cluster::brokers::{Broker, Kind, Mode, Topic};
 use serde_json::json;
-use zen_fabric::testing::brokers::{Broker, Kind, Mode, Topic};
 
 use super::{
     ONE_KAFKA, Shop, event_ids,

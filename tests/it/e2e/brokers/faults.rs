@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
+use cluster::brokers::{Broker, Kind, Mode, Topic};
 use futures::future::join_all;
 use serde_json::json;
-use zen_fabric::testing::brokers::{Broker, Kind, Mode, Topic};
 
 use super::{Dev, ONE_KAFKA, Shop, event_ids, patiently, start};
 

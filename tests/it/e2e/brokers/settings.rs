@@ -1,7 +1,7 @@
 //! Tests the optional fields of `kafka` and `nats`, and brokers whose settings aren't the defaults.
 
+use cluster::brokers::{Broker, Kind, Mode, PASSWORD, Topic};
 use serde_json::{Value, json};
-use zen_fabric::testing::brokers::{Broker, Kind, Mode, PASSWORD, Topic};
 
 use super::{BODY, ONE_KAFKA, Shop, event_ids, patiently, start};
 use crate::common::assert_contains;

@@ -1,7 +1,7 @@
 //! Tests that a Destination sends an Observation only where its `when` is true, and reports those on which it fails.
 
+use api::{Destination, DestinationStatus};
 use serde_json::{Value, json};
-use zen_fabric::api::{Destination, DestinationStatus};
 
 use super::{
     KINDS, Receiver, create_of_kind, observation, observe, until_ready_says, until_sent,

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use api::ingestor::Auth;
+use base::time::{Clock as _, SystemClock};
 use futures::StreamExt as _;
 use verify::{EndpointInfo, Verifier};
-use zen_fabric::{
-    api::ingestor::Auth,
-    ops::time::{Clock as _, SystemClock},
-};
 
 use super::{senders::SIGNING_SECRET, *};
 use crate::{

@@ -1,7 +1,7 @@
 //! Tests where the host `drill.invalid` leads.
 
+use api::Ingestor;
 use serde_json::json;
-use zen_fabric::api::Ingestor;
 
 use super::Shop;
 use crate::common::{

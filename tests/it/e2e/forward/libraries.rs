@@ -2,10 +2,11 @@
 
 use std::process::Command;
 
-use zen_fabric::{
-    ops::time::{Clock as _, SystemClock},
-    testing::{provided, samples},
+use base::{
+    testing::provided,
+    time::{Clock as _, SystemClock},
 };
+use cluster::samples;
 
 use super::*;
 use crate::common::{proof, stdout_of};

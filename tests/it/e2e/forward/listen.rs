@@ -4,9 +4,10 @@ use std::{fs, os::unix::fs::PermissionsExt as _};
 
 use http::{Request, StatusCode};
 use http_body_util::Full;
+use ops::admin::token::PAGE_FILE;
 use rustix::process::Signal;
 use serde_json::{Value, json};
-use zen_fabric::{gateway::sign, ops::admin::token::PAGE_FILE};
+use verify::sign;
 
 use super::{RecorderExt as _, Service, Shop, accepting_recorder, recorder};
 use crate::{

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use base::time::{Clock as _, SystemClock};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use k8s_openapi::api::core::v1::ConfigMap;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PKCS_ED25519};
-use zen_fabric::ops::time::{Clock as _, SystemClock};
 
 use super::*;
 use crate::{command::Files, repository::read, senders::case_files};

@@ -1,6 +1,6 @@
 //! Tests that statuses, metrics, the log and `check` say what is true of a queue.
 
-use zen_fabric::api::ingestor::HmacAlgorithm;
+use api::ingestor::HmacAlgorithm;
 
 use super::*;
 use crate::repository::read;

@@ -8,11 +8,11 @@ use std::{
     time::{Duration, Instant},
 };
 
+use base::testing::{provided, seeded::Seeded};
 use http::StatusCode;
 use http_body_util::Full;
 use outbound::hooks::GuardedTransport;
 use tokio::time::sleep;
-use zen_fabric::testing::{provided, seeded::Seeded};
 
 use super::*;
 use crate::{

@@ -1,11 +1,11 @@
 //! Tests what `drill` and `check --forward` say about forwarding. Without Pods, only a region can be drilled.
 
+use api::{Destination, Ingestor, Observation};
 use axum::{Router, extract::Request};
 use http_body_util::{BodyExt as _, Full};
 use kube::Api;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zen_fabric::api::{Destination, Ingestor, Observation};
 
 use super::{Dev, closed_port, start, until_status_has, write_addresses};
 use crate::{

@@ -2,10 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use api::{Destination, Ingestor};
 use kube::Api;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zen_fabric::api::{Destination, Ingestor};
 
 use super::{Dev, start_both};
 use crate::{

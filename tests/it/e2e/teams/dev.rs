@@ -2,10 +2,10 @@
 
 use std::fs;
 
+use api::Ingestor;
 use http::Request;
 use http_body_util::Full;
 use serde_json::json;
-use zen_fabric::api::Ingestor;
 
 use super::world::{id_of, json_lines, mark};
 use crate::{

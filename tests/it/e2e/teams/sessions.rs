@@ -2,12 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use serde_json::{Value, json};
-use zen_fabric::{
-    kube::sessions::{self, Sessions, name_of},
-    ops::time::{Clock as _, SystemClock},
-    testing::{clock::ManualClock, cluster::User},
+use base::{
+    testing::clock::ManualClock,
+    time::{Clock as _, SystemClock},
 };
+use cluster::User;
+use ops::kube::sessions::{self, Sessions, name_of};
+use serde_json::{Value, json};
 
 use super::world::World;
 use crate::common::{assert_contains, eventually, found};

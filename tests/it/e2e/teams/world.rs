@@ -8,19 +8,14 @@ use std::{
 };
 
 use axum::{Router, routing::post};
+use base::testing::provided;
+use cluster::{Options, RealCluster, Tool, User, find_tool, store::ENVIRONMENT};
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
 use kube::{Client, client::Body};
+use ops::kube::{client::from_kubeconfig, sessions::name_of};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zen_fabric::{
-    kube::{client::from_kubeconfig, sessions::name_of},
-    testing::{
-        cluster::{Options, RealCluster, Tool, User, find_tool},
-        provided,
-        store::ENVIRONMENT,
-    },
-};
 
 use super::network::{API_SERVER, GATEWAYS, NETWORK, RECEIVER};
 use crate::{

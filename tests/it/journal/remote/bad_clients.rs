@@ -10,16 +10,13 @@ use std::{
     time::Duration,
 };
 
+use base::{Bucket, Epoch, Holder};
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
+use journal::{FetchLimit, Fetched, Source as _};
+use proto::journal::{self as pb, ask::What as Request, tell::What as Response};
+use remote::MAX_REQUEST_BYTES;
 use tokio::sync::oneshot;
 use tonic::{Code, Status, Streaming};
-use zen_fabric::journal::{
-    Bucket, Epoch, FetchLimit, Fetched, Holder, Source as _,
-    remote::{
-        MAX_REQUEST_BYTES,
-        pb::{self, ask::What as Request, tell::What as Response},
-    },
-};
 
 use super::world::{Core, Fleet, Gateway, append, claim, commit, journal, local, subscribe, uid};
 use crate::{

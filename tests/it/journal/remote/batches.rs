@@ -5,12 +5,13 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use tonic::service::Routes;
-use zen_fabric::journal::{
-    Holder, IngestorUid, Source as _,
+use base::{Holder, IngestorUid};
+use journal::{
+    Source as _,
     batch::{BatchCounts, BatchError},
-    remote::{limit::SourceLimit, server::Service},
 };
+use remote::{limit::SourceLimit, server::Service};
+use tonic::service::Routes;
 
 use super::world::{Fleet, Setup, journal, local, uid};
 use crate::common::journal::batch;

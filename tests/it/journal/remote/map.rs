@@ -6,11 +6,10 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use base::{Bucket, Epoch, Holder};
+use journal::{Fenced, Source as _, SubscriptionError};
+use remote::view::{BucketOwner, MapView};
 use tokio::sync::watch;
-use zen_fabric::journal::{
-    Bucket, Epoch, Fenced, Holder, Source as _, SubscriptionError,
-    remote::view::{BucketOwner, MapView},
-};
 
 use super::world::{Fleet, Setup, append, claim, commit, is_unreachable, journal, local, uid};
 use crate::common::{assert_matches, journal::fetch_limit, soon};

@@ -3,7 +3,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use zen_fabric::journal::{Bucket, Epoch, Fenced, Holder, Source as _, SubscriptionError};
+use base::{Bucket, Epoch, Holder};
+use journal::{Fenced, Source as _, SubscriptionError};
 
 use super::world::{Fleet, append, claim, commit, is_unreachable, journal, local, subscribe, uid};
 use crate::common::{

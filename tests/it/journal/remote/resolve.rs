@@ -6,16 +6,11 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use base::{LogId, tasks::Tasks};
 use futures::{FutureExt as _, future::BoxFuture};
+use remote::resolve::{self, JournalChange, Network};
 use tokio::sync::mpsc;
 use tonic::transport::Channel;
-use zen_fabric::{
-    journal::{
-        LogId,
-        remote::resolve::{self, JournalChange, Network},
-    },
-    ops::tasks::Tasks,
-};
 
 use super::world::{Core, Fleet, journal, local};
 use crate::common::{PATIENCE, soon};

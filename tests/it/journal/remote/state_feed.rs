@@ -3,10 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{Local, Source as _, facts::IngestorState, remote::pb},
-};
+use base::SpecDigest;
+use journal::{Local, Source as _, facts::IngestorState};
+use proto::journal as pb;
 
 use super::world::{Fleet, append, commit, journal, local, subscribe, uid};
 use crate::common::{self, journal::FakeFacts, soon, until};

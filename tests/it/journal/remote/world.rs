@@ -6,32 +6,30 @@ use std::{
     time::Duration,
 };
 
-use futures::{FutureExt as _, future::BoxFuture};
-use journal::testing::storage::clock;
-use prometheus::Registry;
-use tokio::{net::TcpListener, sync::watch};
-use tonic::{service::Routes, transport::Channel};
-use zen_fabric::{
-    api::SpecDigest,
-    journal::{
-        Bucket, Claim, Epoch, Holder, IngestorUid, Journal, Local, LogId, RecordId, Source,
-        SpecText, Subscription, SubscriptionError, Tally,
-        batch::{Batch, BatchCounts, BatchError},
-        cases::Nothing,
-        facts::IngestorState,
-        remote::{
-            client::{self, Remote},
-            limit::{SourceLimit, Unlimited},
-            pb::journal_client::JournalClient,
-            server,
-            view::{MapView, NoMap},
-        },
-        wal::{Options, Wal},
-    },
-    ops::tasks::Tasks,
-    peer::{self, Bounds, Credentials, ExpectedPeer, Role},
+use base::{
+    Bucket, Epoch, Holder, IngestorUid, LogId, RecordId, SpecDigest, tasks::Tasks,
     testing::disk::SimDisk,
 };
+use futures::{FutureExt as _, future::BoxFuture};
+use journal::{
+    Claim, Journal, Local, Source, SpecText, Subscription, SubscriptionError, Tally,
+    batch::{Batch, BatchCounts, BatchError},
+    cases::Nothing,
+    facts::IngestorState,
+    testing::storage::clock,
+    wal::{Options, Wal},
+};
+use peer::{Bounds, Credentials, ExpectedPeer, Role};
+use prometheus::Registry;
+use proto::journal::journal_client::JournalClient;
+use remote::{
+    client::{self, Remote},
+    limit::{SourceLimit, Unlimited},
+    server,
+    view::{MapView, NoMap},
+};
+use tokio::{net::TcpListener, sync::watch};
+use tonic::{service::Routes, transport::Channel};
 
 use crate::common::{
     PATIENCE, counter,

@@ -90,7 +90,6 @@ impl StoredJournal {
     }
 
     /// Tells cores that the journal was adopted because `holder` fell silent, for as long as that `is_recent`.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_silent_holder(self, holder: String, is_recent: Check) -> Self {
         Self {

@@ -43,7 +43,6 @@ impl JournalChoice {
     }
 
     /// Lets the ring's probes carry permits for the stored journals.
-    #[doc(hidden)]
     pub fn set_permit_rules(&self, rules: Box<dyn PermitRules>) {
         self.permit_rules.get_or_init(|| rules);
     }

@@ -30,7 +30,6 @@ const EVENT_ID_HEADER: &str = "zen-event-id";
 pub(super) const RECEIVED_AT_HEADER: &str = "zen-received-at";
 
 /// Names of the headers that we add to every copy.
-#[doc(hidden)]
 pub const HEADERS_OF_EVERY_COPY: [&str; 6] = [
     WEBHOOK_ID_HEADER,
     INGESTOR_HEADER,

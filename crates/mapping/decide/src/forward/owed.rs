@@ -18,7 +18,6 @@ use base::{EventWith, Headers, PackedEvent, with_headers};
 pub const OWED_HEADER: &str = "zen-owed";
 
 /// Has the time of a resend that keeps the `webhook-id`, so that subscribers don't drop it as a repeat (ADR 0082).
-#[doc(hidden)]
 pub const HANDOVER_HEADER: &str = "zen-handover";
 
 /// Stands in statuses where other Destinations have their receiver's host. No host has such a name.

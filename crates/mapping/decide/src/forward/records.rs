@@ -80,7 +80,6 @@ pub fn adjacent_copies(body_bytes: usize) -> usize {
 }
 
 /// Adds the notes to the last of an event's copies, if that is for the history.
-#[doc(hidden)]
 pub fn annotate_packed(copies: &mut [PackedEvent], request_id: Option<&str>) {
     let Some((kept, others)) = copies.split_last_mut() else {
         return;

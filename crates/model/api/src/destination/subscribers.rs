@@ -21,7 +21,6 @@ pub const MAX_LISTED_SUBSCRIBERS: usize = 1_000;
 pub const SUBSCRIBERS_PER_NAMESPACE: usize = 4;
 
 /// Time for which events wait for a subscriber that is away, so that neither a prune nor a typo loses any.
-#[doc(hidden)]
 pub const AWAY_FOR: Duration = Duration::from_hours(1);
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -77,7 +76,6 @@ impl Subscribers {
     /// Returns a Destination's `subscribers` as their owner has written them. A client-side `kubectl apply` removes
     /// nulls before the API server can refuse them, and so turns `matchLabels:` into a selector that admits all.
     #[must_use]
-    #[doc(hidden)]
     pub fn of(destination: &Destination) -> Option<Self> {
         let mut subscribers = destination.spec.subscribers.clone()?;
         if let Some(stored) = &mut subscribers.namespace_selector
@@ -91,14 +89,12 @@ impl Subscribers {
 
     /// Returns whether `kubectl apply` last had an invalid selector. That can change without a new generation.
     #[must_use]
-    #[doc(hidden)]
     pub fn was_applied_with_slip(metadata: &ObjectMeta) -> bool {
         invalid_applied_selector(metadata).is_some()
     }
 
     /// Returns why the selector can't be used, with the field's path. All events wait then.
     #[must_use]
-    #[doc(hidden)]
     pub fn selector_fault(&self) -> Option<String> {
         let why = self.namespace_selector.as_ref()?.fault()?;
         Some(format!("spec.subscribers.namespaceSelector: {why}"))

@@ -31,9 +31,6 @@ pub mod forward_reasons {
     pub const SHAPING_WARNING: &str = "ShapingWarning";
     /// An Ingestor is `Degraded`: a response of its service was kept from a sender in the last ten minutes.
     pub const REPLIES_WITHHELD: &str = "RepliesWithheld";
-
-    #[doc(hidden)]
-    pub use crate::compat::forward_reasons::*;
 }
 
 /// A Destination that gets the Ingestor's requests.

@@ -16,7 +16,6 @@ pub const DEAD_LETTERS_EVICTED: &str = "DeadLettersEvicted";
 pub const DEAD_LETTERS_OVERDUE: &str = "DeadLettersOverdue";
 
 /// Reason of the condition `Degraded` while a gateway forgets ids of deliveries before their window ends.
-#[doc(hidden)]
 pub const IDS_FORGOTTEN: &str = "IdsForgotten";
 
 /// Dead letters that gateways have deleted before anybody handled them: for lack of room, or at `--journal-letter-age`.

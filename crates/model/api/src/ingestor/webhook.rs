@@ -137,7 +137,6 @@ pub struct Webhook {
 
 impl IngestorSpec {
     /// Returns the limit that applies in place of `maxBodyBytes`, if the outputs leave less room than that.
-    #[doc(hidden)]
     #[must_use]
     pub fn lowered_body_limit(&self) -> Option<u32> {
         let outputs = self.output.destinations.len()

@@ -82,7 +82,6 @@ impl SimDisk {
     }
 
     /// Makes a journal on this disk defer its marks, as it does with a store.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_costly_syncs(self, has_costly_syncs: bool) -> Self {
         self.sim.lock().has_costly_syncs = has_costly_syncs;
@@ -90,7 +89,6 @@ impl SimDisk {
     }
 
     /// Lets a journal on this disk write id files, as it does in a store of format 2.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_id_files(self, allows_id_files: bool) -> Self {
         self.sim.lock().allows_id_files = allows_id_files;
@@ -98,7 +96,6 @@ impl SimDisk {
     }
 
     /// Makes a journal that is opened on this disk compress bodies.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_compressed_bodies(self, compresses_bodies: bool) -> Self {
         self.sim.lock().compresses_bodies = compresses_bodies;

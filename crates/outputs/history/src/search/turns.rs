@@ -13,7 +13,6 @@ const MAX_DIVISOR: u32 = 8;
 const BUFFER_BYTES: usize = 10 << 20;
 
 /// The queue of the searches in one or more histories. Clones share it.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
 pub struct SearchTurns(Arc<Queue>);
 

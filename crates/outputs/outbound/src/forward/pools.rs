@@ -64,7 +64,6 @@ impl Pools {
     }
 
     /// Returns the lock under which one stored event's large body is parsed at a time. Intakes have their own.
-    #[doc(hidden)]
     #[must_use]
     pub fn large_body_lock(&self) -> &FairLock {
         &self.large_body_lock.0

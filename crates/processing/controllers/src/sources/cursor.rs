@@ -264,9 +264,6 @@ pub fn is_stored(reported: &Followed, stored: Option<&Followed>) -> bool {
     })
 }
 
-#[doc(hidden)]
-pub use crate::compat::sources_cursor::*;
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -94,9 +94,6 @@ pub fn waiting(
     entries
 }
 
-#[doc(hidden)]
-pub use crate::compat::status_waiting::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -8,14 +8,12 @@ use crate::{
 
 impl Feed {
     /// Returns whether the next page is the first of its list.
-    #[doc(hidden)]
     #[must_use]
     pub const fn awaits_first_page(&self) -> bool {
         matches!(&self.read_position, Some(WatchPosition::Within(list)) if list.token.is_none())
     }
 
     /// Records that the API server no longer had the versions that some changes have replaced.
-    #[doc(hidden)]
     pub fn record_replaced_versions(&mut self, now: Now) {
         self.record_gap(now, GapCause::Replaced);
     }

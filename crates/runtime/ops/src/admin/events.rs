@@ -143,7 +143,6 @@ impl Events {
     }
 
     /// Returns the refs of events that were read from this journal.
-    #[doc(hidden)]
     pub fn refs_of<'a>(&self, events: impl IntoIterator<Item = &'a Event>) -> Refs {
         let mut names = BTreeMap::new();
         let with_name = |event: &'a Event| {
@@ -155,7 +154,6 @@ impl Events {
     }
 
     /// Returns `namespace/name` of an Ingestor or of a queue's Ingestor, or else its UID.
-    #[doc(hidden)]
     #[must_use]
     pub fn name_for_audit(&self, id: &IngestorUid) -> String {
         let whose = self.identify_ingestor(id);

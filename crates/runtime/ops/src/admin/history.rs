@@ -84,7 +84,6 @@ pub struct ResendRequest {
     pub run: Option<String>,
     pub dry_run: bool,
     /// `namespace/name` of the only subscriber that gets the events, as far as it lacks them.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subscriber: Option<String>,
 }
@@ -127,11 +126,9 @@ pub struct Progress {
     #[serde(skip_serializing_if = "is_zero")]
     pub unsearched: u64,
     /// For an erasure, the number of events that the filter has looked at.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "is_zero")]
     pub searched: u64,
     /// With several ids in `anyId`: pairs of an event's `id`, and one of those that it has.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub matched_ids: Vec<(String, String)>,
 }

@@ -51,13 +51,11 @@ pub struct StoreStatus {
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub external: Vec<ExternalStoreStatus>,
     /// The keys in the order of the gateway's file. Empty: it can't read the heads, or is too old to say.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub keys: Vec<KeyStatus>,
 }
 
 /// One of the keys that encrypt the store.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
@@ -127,7 +125,6 @@ pub struct JournalStatus {
     /// Rises whenever a gateway takes the journal.
     pub epoch: u64,
     /// The store format. `None`: the head can't be read, or the gateway is too old to say.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub format: Option<u8>,
     /// Events that wait in the journal, as its holder last reported.
@@ -137,13 +134,11 @@ pub struct JournalStatus {
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub problem: Option<String>,
     /// `None`: this gateway doesn't serve the journal, or is too old to say.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub takeover: Option<TakeoverStatus>,
 }
 
 /// Why a gateway took a journal, and for how long nobody served it.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]

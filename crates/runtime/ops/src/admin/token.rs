@@ -38,7 +38,6 @@ pub struct Token {
 
 /// Name of the token that a request has shown to a guard whose first token is the admin's, for the audit.
 #[derive(Clone, Copy, Debug)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct TokenUser(pub &'static str);
 
@@ -299,9 +298,6 @@ pub async fn guard(State(token): State<Token>, mut request: Request, next: Next)
     request.extensions_mut().insert(user);
     next.run(request).await
 }
-
-#[doc(hidden)]
-pub use crate::compat::admin_token::*;
 
 #[cfg(test)]
 mod tests {

@@ -135,9 +135,6 @@ pub fn watch_config() -> watcher::Config {
     watcher::Config::default().timeout(WATCH_SECONDS)
 }
 
-#[doc(hidden)]
-pub use crate::compat::kube_client::*;
-
 #[cfg(test)]
 mod tests {
     use k8s_openapi::api::core::v1::Namespace;

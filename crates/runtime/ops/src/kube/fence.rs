@@ -128,9 +128,6 @@ pub async fn has_policy(client: &Client, name: &str) -> Result<bool, Failure> {
     Ok(true)
 }
 
-#[doc(hidden)]
-pub use crate::compat::kube_fence::*;
-
 #[cfg(test)]
 mod tests {
     use http::{Request, Response};

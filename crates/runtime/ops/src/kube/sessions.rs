@@ -70,7 +70,6 @@ pub struct Scope {
     pub level: Level,
     pub user: String,
     /// True if lists have all that is still in a file, such as expired events.
-    #[doc(hidden)]
     pub is_for_erasure: bool,
 }
 
@@ -101,7 +100,6 @@ impl Scope {
     }
 
     /// Stands for a namespace that no longer exists, for an administrator's erasure.
-    #[doc(hidden)]
     #[must_use]
     pub fn of_deleted(namespace: &str, namespace_uid: String, user: &str) -> Self {
         Self {

@@ -144,9 +144,6 @@ pub fn explained(resource: &str, code: Option<u16>) -> Option<String> {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::kube_trouble::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

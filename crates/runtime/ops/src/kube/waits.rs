@@ -51,9 +51,6 @@ impl Backoff for WatchBackoff {
     }
 }
 
-#[doc(hidden)]
-pub use crate::compat::kube_waits::*;
-
 #[cfg(test)]
 mod tests {
     use super::*;

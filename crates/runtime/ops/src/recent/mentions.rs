@@ -50,7 +50,6 @@ fn is_header_value(event: &Event, lower_case: &str) -> bool {
 }
 
 /// An id that a gateway has made matches only whole, since a customer's number can be part of it by chance.
-#[doc(hidden)]
 #[must_use]
 pub fn ids_mention(event_id: &str, request_id: Option<&str>, lower_case: &str) -> bool {
     let is_hex = |text: &str| text.bytes().all(|it| it.is_ascii_hexdigit());

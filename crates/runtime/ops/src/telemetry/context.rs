@@ -158,6 +158,3 @@ pub(crate) fn format_traceparent(context: &SpanContext) -> String {
     let (trace, span) = (context.trace_id(), context.span_id());
     format!("00-{trace}-{span}-{:02x}", context.trace_flags().to_u8())
 }
-
-#[doc(hidden)]
-pub use crate::compat::telemetry_context::*;

@@ -85,7 +85,6 @@ pub struct ObjectSummary {
 }
 
 /// A Destination for which an Ingestor's events wait.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 #[non_exhaustive]
@@ -98,7 +97,6 @@ pub struct HinderedEntry {
 
 impl ObjectProblem {
     /// Returns the worst problem of an object, and its dead letters if that problem is about something else.
-    #[doc(hidden)]
     #[must_use]
     pub fn all_of(kind: &str, object: &serde_json::Value, now: Millis) -> Vec<Self> {
         let object = Object::deserialize(object).unwrap_or_default();

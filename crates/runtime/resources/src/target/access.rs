@@ -9,7 +9,6 @@ use ops::kube::{
 };
 
 /// The objects of a kind on which a verb is allowed.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Access {
@@ -21,7 +20,6 @@ pub enum Access {
 
 impl Remediator {
     /// An empty `name` asks for all objects. Fails with 403 if the core may impersonate none of the accounts.
-    #[doc(hidden)]
     pub async fn access(&self, objects: &Found, name: &str, verb: &str) -> Result<Access, Failure> {
         let users = self.users_for(objects);
         let mut best = None;

@@ -25,7 +25,6 @@ pub(super) struct Compaction {
 impl Wal {
     /// Begins a new segment, copies all live entries into it, and removes the others. Appends go on meanwhile. It ends
     /// early if the disk fails, the journal closes, or it is called again.
-    #[doc(hidden)]
     pub async fn compact(&self) {
         let (done, ended) = oneshot::channel();
         {

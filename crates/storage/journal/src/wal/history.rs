@@ -24,14 +24,12 @@ pub struct Entry<'a> {
 
 impl Entry<'_> {
     /// Returns where it is in the bytes that were decoded.
-    #[doc(hidden)]
     #[must_use]
     pub const fn bytes(&self) -> std::ops::Range<usize> {
         self.end - self.payload.len() - ENTRY_HEADER_LEN..self.end
     }
 
     /// Returns whether an erasure has taken its event. Any other entry without an event is damaged.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_erased(&self) -> bool {
         self.payload == ERASED
@@ -58,7 +56,6 @@ impl Codec {
     }
 
     /// Like [`Codec::encode`], for events whose headers are as the journal has them.
-    #[doc(hidden)]
     #[must_use]
     pub fn encode_packed(self, events: &[(Position, PackedEvent)]) -> Vec<u8> {
         let encode = |(position, event)| (position, StoredEvent::encode(event));
@@ -66,7 +63,6 @@ impl Codec {
     }
 
     /// Returns entries with the payloads that these events had in the journal. Only the headers are new.
-    #[doc(hidden)]
     #[must_use]
     pub fn encode_stored(self, events: &[(Position, StoredEvent)]) -> Vec<u8> {
         let sizes = events.iter().map(|(_, it)| it.payload.len());
@@ -83,7 +79,6 @@ impl Codec {
     }
 
     /// Returns a file without its damaged bytes, and without the events for whose time and id `is_erased` holds.
-    #[doc(hidden)]
     #[must_use]
     pub fn erase(self, file: &[u8], is_erased: impl Fn(Millis, &str) -> bool) -> Vec<u8> {
         let mut out = Vec::with_capacity(file.len());

@@ -61,7 +61,6 @@ impl IdFileWriter {
 
 impl Wal {
     /// Returns the part of [`Wal::live_bytes`] that is in id files, and that no compaction copies.
-    #[doc(hidden)]
     #[must_use]
     pub fn live_bytes_in_id_files(&self) -> u64 {
         self.engine.state().index.id_files.live_bytes

@@ -17,7 +17,6 @@ const STEP_BYTES: u64 = 1_024 * 1_024;
 
 /// What one step of a purge has done.
 #[derive(Clone, Copy, Debug, Default)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub struct PurgeStep {
     pub bytes_read: u64,
@@ -27,7 +26,6 @@ pub struct PurgeStep {
 
 /// The last segment that a purge removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[doc(hidden)]
 #[non_exhaustive]
 pub enum PurgeLimit {
     BegunBy(Millis),
@@ -52,7 +50,6 @@ pub(super) struct PurgeRequest {
 impl Wal {
     /// Returns when the oldest segment was begun. No payload was written into the journal's files before that.
     /// A segment counts as long as an id file has an id that was forgotten in its time.
-    #[doc(hidden)]
     #[must_use]
     pub fn oldest_segment_begun_at(&self) -> Option<Millis> {
         let oldest = self.engine.oldest_segment();
@@ -62,7 +59,6 @@ impl Wal {
     }
 
     /// Returns the number of the segment that is being written. It stays the same at every gateway.
-    #[doc(hidden)]
     #[must_use]
     pub fn newest_segment(&self) -> u32 {
         let segments = &self.engine.state().index.segments;
@@ -70,7 +66,6 @@ impl Wal {
     }
 
     /// Returns how many bytes a purge up to this segment has to read at most.
-    #[doc(hidden)]
     #[must_use]
     pub fn bytes_up_to(&self, segment: u32) -> u64 {
         let index = &self.engine.state().index;
@@ -81,7 +76,6 @@ impl Wal {
     }
 
     /// Goes on to remove the segments within a limit. A second caller ends the first one's step undone.
-    #[doc(hidden)]
     pub async fn purge_step(&self, limit: PurgeLimit) -> PurgeStep {
         let (done, step) = oneshot::channel();
         {

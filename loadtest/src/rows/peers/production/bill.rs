@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use cluster::store::Traffic;
 use harness::{
     clock::Moment,
     error::Result,
     report::{Bar, Measured, Results},
 };
-use zen_fabric::{ops::samples::Samples, testing::store::Traffic};
+use ops::samples::Samples;
 
 use crate::{
     generator::{SendMode, Window},

@@ -11,6 +11,7 @@ pub(crate) mod webhooks;
 
 use std::sync::Arc;
 
+use base::testing::provided;
 use harness::{
     clock::Moment,
     error::{Attempt as _, Error, Result},
@@ -19,7 +20,6 @@ use harness::{
     receiver::Receiver,
     report::{Bar, Measured, Results, format_number, percentile},
 };
-use zen_fabric::testing::provided;
 
 use self::{
     fleet::AgedFleet,

@@ -7,9 +7,9 @@ use std::{
     time::Duration,
 };
 
+use api::Observation;
 use axum::{Router, routing::post};
 use jiff::Timestamp;
-use zen_fabric::api::Observation;
 
 use super::*;
 use crate::command::{Files, zen_fabric_with};

@@ -1,6 +1,6 @@
 //! Tests that kept requests are sent again, to a receiver or through the mapping.
 
-use zen_fabric::api::Observation;
+use api::Observation;
 
 use super::*;
 use crate::command::{Files, zen_fabric_with};

@@ -62,16 +62,13 @@ pub struct Delivery {
     pub next_attempt_at: Option<Timestamp>,
     /// The state of a shared event for each team, by `namespace/name`. A search by id has all, and the route
     /// `undelivered` those that lack it.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub subscribers: BTreeMap<String, TeamState>,
     /// Who has retried or resent it, oldest first. Only a search by id has them.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub changes: BTreeSet<UserChange>,
 }
 
-#[doc(hidden)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct UserChange {
@@ -117,7 +114,6 @@ pub struct Attempt {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub fallback: bool,
     /// The attempt's effect on the teams of a shared event, in a few words.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sharing: Option<String>,
 }

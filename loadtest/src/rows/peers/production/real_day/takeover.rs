@@ -9,8 +9,8 @@ use harness::{
     error::{Attempt as _, Error, Result},
     objects::eventually,
 };
+use ops::admin::journals::{JournalState, JournalStatus};
 use rustix::process::{Pid, Signal, kill_process};
-use zen_fabric::ops::admin::journals::{JournalState, JournalStatus};
 
 use super::{
     connections_for,

@@ -2,6 +2,7 @@
 
 use std::{path::Path, process::Command};
 
+use base::testing::seeded::Seeded;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use harness::{
     endpoints::{SECRET, SECRETS},
@@ -9,7 +10,6 @@ use harness::{
     objects::{DESTINATIONS, INGESTORS, Objects},
 };
 use serde_json::json;
-use zen_fabric::testing::seeded::Seeded;
 
 const NAMESPACES: usize = 20;
 

@@ -1,11 +1,11 @@
 //! Measures how the bill, the latency and a takeover grow with the number of webhooks.
 
+use base::testing::provided;
 use harness::{
     clock::Moment,
     error::{Error, Result},
     report::{Bar, Measured, Results},
 };
-use zen_fabric::testing::provided;
 
 use super::{
     LIMIT_SECONDS, describe_limit,

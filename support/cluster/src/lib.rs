@@ -1,4 +1,6 @@
-//! A real Kubernetes API for tests: etcd and kube-apiserver as child processes, nothing else.
+//! What tests and measuring tools start beside the product: a Kubernetes API, a [`store`] and [`brokers`].
+//!
+//! A [`RealCluster`] is etcd and kube-apiserver as child processes, nothing else.
 //!
 //! No controller runs: a deleted namespace stays `Terminating` until
 //! [`RealCluster::finalize_namespace`], and nothing collects garbage. Who needs them starts
@@ -7,16 +9,22 @@
 //!
 //! ```no_run
 //! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
-//! use zen_fabric::testing::cluster::{RealCluster, User};
+//! use zen_fabric_cluster::{RealCluster, User};
 //! let cluster = RealCluster::start().await?;
 //! let client = cluster.client(&User::admin())?;
 //! # Ok(()) }
 //! ```
 
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+pub mod brokers;
 mod controllers;
 mod credentials;
 mod janitor;
+pub mod machine;
 mod process;
+pub mod samples;
+pub mod store;
 mod tools;
 mod user;
 

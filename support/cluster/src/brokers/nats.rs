@@ -3,9 +3,10 @@
 use std::{io, time::Duration};
 
 use async_nats::{ConnectOptions, Error, jetstream};
+use base::testing::provided;
 
 use super::{Broker, Mode, PASSWORD, PATIENCE, Setup, Stored, Topic};
-use crate::testing::{cluster::Process, provided};
+use crate::Process;
 
 /// Writes the server's settings.
 pub(super) fn prepare(setup: &Setup<'_>) -> io::Result<Process> {

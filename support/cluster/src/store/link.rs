@@ -60,21 +60,18 @@ impl Link {
     }
 
     /// Returns the checkpoints that have passed so far, oldest first.
-    #[doc(hidden)]
     #[must_use]
     pub fn checkpoints(&self) -> Vec<StoredCheckpoint> {
         self.requests.checkpoints.lock().all().to_vec()
     }
 
     /// Returns the bytes that have passed in both directions.
-    #[doc(hidden)]
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.proxy.bytes() as u64
     }
 
     /// Lets everything through, as a distant store does.
-    #[doc(hidden)]
     pub fn set_round_trip(&self, time: Duration) {
         self.proxy.set_mode(Mode::Delay(time / 2));
     }

@@ -17,10 +17,10 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use tempfile::TempDir;
 use testbed::ports;
 
-#[doc(hidden)]
 pub use self::checkpoints::StoredCheckpoint;
 pub use self::{link::Link, traffic::Traffic};
-use super::{cluster::Process, provided};
+use crate::Process;
+use base::testing::provided;
 
 /// Variables with which a gateway logs in. Without static credentials, it would ask a cloud's metadata service.
 pub const ENVIRONMENT: [(&str, &str); 4] = [
@@ -30,7 +30,7 @@ pub const ENVIRONMENT: [(&str, &str); 4] = [
     ("NO_PROXY", "127.0.0.1"),
 ];
 
-const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tools/seaweedfs.sh");
+const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tools/seaweedfs.sh");
 
 /// Longest time for a start. It takes seconds on a machine that does nothing else.
 const PATIENCE: Duration = Duration::from_mins(3);
@@ -99,7 +99,6 @@ impl Store {
     }
 
     /// Returns the bucket that [`Store::flags`] names, without a link in between.
-    #[doc(hidden)]
     pub fn bucket(&self, prefix: &str) -> Result<store::Bucket> {
         let location = store::Location {
             url: format!("s3://zen/{prefix}"),

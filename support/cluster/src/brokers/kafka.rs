@@ -5,10 +5,11 @@ use std::{
     io::{Error, Result},
 };
 
+use base::testing::provided;
 use tokio::process::Command;
 
 use super::{Broker, Mode, PASSWORD, PATIENCE, Setup, Stored, Topic};
-use crate::testing::{cluster::Process, provided};
+use crate::Process;
 
 /// Returns the arguments with which `java` runs a class of Kafka.
 fn java_args(mode: Mode, class: &str) -> Result<Vec<OsString>> {

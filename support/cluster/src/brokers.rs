@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 
-use super::cluster::Process;
+use crate::Process;
 
 /// Password of all users. Only `shop` may write, and only to `hooks`; `guest` has no rights.
 pub const PASSWORD: &str = "x7Tq-v2Lm-9bRw";
