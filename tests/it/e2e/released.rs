@@ -340,7 +340,6 @@ async fn take_over(dir: &Path, now: Millis) -> (Keeper, Arc<Wal>, Arc<History>) 
         cluster: head["cluster"].as_str().unwrap().to_owned(),
         caches: store::CacheFolders::in_memory(Arc::default(), Arc::default()),
         interval: Duration::from_millis(1),
-        format: None,
         compresses: true,
         total_bytes: 1 << 30,
         is_retired: false,

@@ -178,7 +178,6 @@ impl StoredJournals {
             cluster,
             caches: caches.clone(),
             interval: config.store.interval,
-            format: config.store.format,
             compresses: config.store.compression == config::StoreCompression::Lz4,
             total_bytes: config.journal.total_bytes.0,
             is_retired: self.leaving.is_cancelled(),

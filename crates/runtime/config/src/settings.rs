@@ -368,10 +368,9 @@ settings! {
         "store-mode" GATEWAY "MODE" => mode: StoreMode = StoreMode::Prefer,
         /// Least time between the starts of two commits to the store, from 1ms to 1s
         "store-interval" GATEWAY "TIME" => interval: Duration = Duration::from_millis(50),
-        /// 1, 2 or 3, each with fewer uploads. Version 0.6.0 can't read 3, and no journal goes back. By default,
-        /// journals keep their format, and a new prefix gets 3
+        /// Format in which the store is written. Only 3 is possible, and gateways raise older journals to it
         "store-format" GATEWAY "NUMBER" => format: Option<u8> = None,
-        /// lz4 or off, from format 2 on. The sizes of compressed objects reveal a little about their content
+        /// lz4 or off. The sizes of compressed objects reveal a little about their content
         "store-compression" GATEWAY "CODEC" =>
             compression: StoreCompression = StoreCompression::Lz4,
         /// Name of this gateway's own journal in the store; default: the host's name

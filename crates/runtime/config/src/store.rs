@@ -42,7 +42,7 @@ impl Value for StoreMode {
     }
 }
 
-/// Says how a gateway compresses what it uploads from format 2 on, and bodies in format 3.
+/// Says how a gateway compresses what it uploads, and the bodies in a stored journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StoreCompression {
@@ -102,8 +102,13 @@ pub(super) fn check(config: &Config, is_set: &dyn Fn(&str) -> bool, problems: &m
     problems.require(store.key_file.is_some(), "store-key-file", message);
     let is_within = INTERVALS.contains(&store.interval);
     problems.require(is_within, "store-interval", "must be from 1ms to 1s");
-    let is_known = matches!(store.format, None | Some(1..=3));
-    problems.require(is_known, "store-format", "must be 1, 2 or 3");
+    let message =
+        "must be 3: remove the setting. Gateways read a store in format 1 or 2, and raise it to 3";
+    problems.require(
+        matches!(store.format, None | Some(3)),
+        "store-format",
+        message,
+    );
     let message = "must be a DNS name: lower-case letters, digits, `-` and `.`";
     let is_name = store.journal.as_deref().is_none_or(is_subdomain);
     problems.require(is_name, "store-journal", message);

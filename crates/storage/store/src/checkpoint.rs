@@ -19,7 +19,6 @@ pub(crate) use self::{mode::UploadMode, snapshot::Snapshot};
 use crate::{
     Usage,
     cache::Area,
-    compression::Encoding,
     context::{blocking, random_id},
     ends::PieceOfEnd,
     fingerprint::Fingerprint,
@@ -314,17 +313,18 @@ impl Volume {
     /// Returns a block of this epoch with a new name, and its object.
     pub(crate) fn encrypt_as_new_block(&self, plain: &[u8]) -> Result<(StoredBlock, Bytes), Fault> {
         let keys = self.context.keys();
-        let is_after_format_1 = self.encoding != Encoding::Format1;
+        let fingerprint = Fingerprint::of(plain)
+            .ok_or_else(|| Fault::Failed("a block's fingerprint can't be computed".to_owned()))?;
         let mut block = StoredBlock {
             epoch: self.epoch,
             id: random_id(),
-            fingerprint: Fingerprint::of(plain, is_after_format_1.then(rand::random)),
+            fingerprint,
             key_id: keys.current_id(),
             stored_bytes: None,
         };
         let object = keys.encrypt(&self.data.block(&block), plain, self.encoding);
         let object = object.map_err(Fault::Failed)?;
-        block.stored_bytes = is_after_format_1.then_some(object.len() as u64);
+        block.stored_bytes = Some(object.len() as u64);
         Ok((block, object))
     }
 }

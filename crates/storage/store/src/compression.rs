@@ -1,4 +1,4 @@
-//! Compresses the content of objects in format 2, before it is encrypted. It does no I/O.
+//! Compresses the content of objects before it is encrypted. It does no I/O.
 //!
 //! ```text
 //!  data │ plain length (4 bytes) │ codec (1)
@@ -9,7 +9,6 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::{
-    format::{FORMAT_1, FORMAT_2},
     objects::MAX_OBJECT_BYTES,
     scratch::{SCRATCH, Scratch},
 };
@@ -18,27 +17,19 @@ const RAW: u8 = 0;
 const LZ4: u8 = 1;
 pub(crate) const TRAILER_BYTES: usize = 5;
 
-/// Says how a holder writes objects. It reads all three.
+/// Says how a holder writes objects. It reads both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
-    Format1,
     Uncompressed,
     Lz4,
 }
 
 impl Encoding {
-    pub(crate) const fn of(format: u8, compresses: bool) -> Self {
-        match (format, compresses) {
-            (FORMAT_1, _) => Self::Format1,
-            (_, false) => Self::Uncompressed,
-            (_, true) => Self::Lz4,
-        }
-    }
-
-    pub(crate) const fn format(self) -> u8 {
-        match self {
-            Self::Format1 => FORMAT_1,
-            Self::Uncompressed | Self::Lz4 => FORMAT_2,
+    pub(crate) const fn of(compresses: bool) -> Self {
+        if compresses {
+            Self::Lz4
+        } else {
+            Self::Uncompressed
         }
     }
 
@@ -54,13 +45,11 @@ impl Encoding {
         *out.bytes_mut().last_chunk_mut::<TRAILER_BYTES>()? = trailer(plain.len(), LZ4);
         (len < plain.len()).then_some(out)
     }
+}
 
-    /// Ends raw content of `plain_len` bytes, with which `out` ends.
-    pub(crate) fn end_raw(self, out: &mut Vec<u8>, plain_len: usize) {
-        if self != Self::Format1 {
-            out.extend_from_slice(&trailer(plain_len, RAW));
-        }
-    }
+/// Ends raw content of `plain_len` bytes, with which `out` ends.
+pub(crate) fn end_raw(out: &mut Vec<u8>, plain_len: usize) {
+    out.extend_from_slice(&trailer(plain_len, RAW));
 }
 
 fn trailer(plain_len: usize, codec: u8) -> [u8; TRAILER_BYTES] {
@@ -76,14 +65,16 @@ pub(crate) struct Packed {
 }
 
 impl Packed {
-    pub(crate) fn parse(format: u8, content: Bytes) -> Option<Self> {
-        if format == FORMAT_1 {
-            return Some(Self {
-                plain_len: content.len(),
-                data: content,
-                codec: RAW,
-            });
+    /// Takes content without a trailer.
+    pub(crate) const fn raw(content: Bytes) -> Self {
+        Self {
+            plain_len: content.len(),
+            data: content,
+            codec: RAW,
         }
+    }
+
+    pub(crate) fn parse(content: Bytes) -> Option<Self> {
         let (data, [length @ .., codec]) = content.split_last_chunk::<TRAILER_BYTES>()?;
         let plain_len = u32::from_le_bytes(*length);
         (u64::from(plain_len) <= MAX_OBJECT_BYTES).then(|| Self {

@@ -26,7 +26,7 @@ pub(crate) const PARALLEL_REQUESTS: usize = 32;
 /// The same for uploads beside commits. Behind 32 of them, commits at a busy store took so long that it seemed to stall.
 pub(crate) const PARALLEL_BACKGROUND_UPLOADS: usize = 4;
 
-/// The same for blocks that a takeover or a search waits for. In format 2, 1,000 active histories have 2,000 small
+/// The same for blocks that a takeover or a search waits for. A search of 1,000 histories may need 2,000 small
 /// ones, which then take 16 round trips. Large blocks reach [`TRANSFER_BYTES`] first.
 pub(crate) const PARALLEL_URGENT_BLOCKS: usize = 128;
 

@@ -2,15 +2,11 @@
 
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
-use base::{
-    disk::{Disk, DiskFile},
-    planted,
-};
+use base::disk::{Disk, DiskFile};
 
 use crate::{
     cache::Area,
     compression::Encoding,
-    format::FORMAT_3,
     volume::{OpenFile, Volume},
 };
 
@@ -92,13 +88,11 @@ impl Disk for StoredDisk {
     }
 
     fn allows_id_files(&self) -> bool {
-        self.volume.encoding != Encoding::Format1
+        true
     }
 
-    /// Release 0.6.0 adopts journals of the store's formats 1 and 2.
     fn compresses_bodies(&self) -> bool {
-        let is_allowed = self.volume.format >= FORMAT_3 || planted!(CompressesBodiesInAnyFormat);
-        is_allowed && self.volume.encoding == Encoding::Lz4
+        self.volume.encoding == Encoding::Lz4
     }
 
     fn has_costly_syncs(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Tracks the *end* of a history's file, and decides which files *settle*. It does no I/O.
 //!
-//! An end is what was appended behind a file's blocks. Each checkpoint of format 3 carries all ends anew, in a few
+//! An end is what was appended behind a file's blocks. Each checkpoint carries all ends anew, in a few
 //! shared objects. A file that settles gets blocks for its end, which cost a request each, but only once.
 
 use std::{cmp::Reverse, ops::Range};

@@ -7,37 +7,37 @@ use aws_lc_rs::{
 use base::text::hex;
 use serde::{Deserialize, Serialize};
 
+use crate::older_formats;
+
 /// Its texts are in hex.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) enum Fingerprint {
+    /// Only blocks of format 1 have it.
     Sha256(String),
-    /// Since format 2, because it takes far less CPU. No sender can aim at a collision: the key is random, serves one
+    /// It takes far less CPU than a hash. No sender can aim at a collision: the key is random, serves one
     /// block, and is only in the encrypted checkpoint.
-    Gmac {
-        key: String,
-        tag: String,
-    },
+    Gmac { key: String, tag: String },
 }
 
 impl Fingerprint {
-    /// Only format 2 may have a `key`.
-    pub(crate) fn of(content: &[u8], key: Option<u128>) -> Self {
-        match key.and_then(|key| Some((key, gmac(key, content)?))) {
-            Some((key, tag)) => Self::Gmac {
-                key: format!("{key:032x}"),
-                tag,
-            },
-            None => Self::Sha256(sha256(content)),
-        }
+    /// `None`: the library for cryptography has failed.
+    pub(crate) fn of(content: &[u8]) -> Option<Self> {
+        let key: u128 = rand::random();
+        Some(Self::Gmac {
+            key: format!("{key:032x}"),
+            tag: gmac(key, content)?,
+        })
     }
 
     pub(crate) fn matches(&self, content: &[u8]) -> bool {
-        let key = match self {
-            Self::Sha256(_) => None,
-            Self::Gmac { key, .. } => u128::from_str_radix(key, 16).ok(),
-        };
-        *self == Self::of(content, key)
+        match self {
+            Self::Sha256(hash) => older_formats::has_fingerprint(content, hash),
+            Self::Gmac { key, tag } => {
+                let key = u128::from_str_radix(key, 16).ok();
+                key.and_then(|key| gmac(key, content)).as_ref() == Some(tag)
+            }
+        }
     }
 }
 

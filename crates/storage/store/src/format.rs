@@ -4,14 +4,11 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{fingerprint::Fingerprint, keys::OVERHEAD_BYTES, objects::Listed};
+use crate::{fingerprint::Fingerprint, objects::Listed, older_formats};
 
-/// Versions of heads and of all that is in `data/`. A release takes no journal of a format that it doesn't know.
-pub(crate) const FORMAT_1: u8 = 1;
-/// Adds compression, and the journal's id files. Its checkpoints may name blocks of format 1.
-pub(crate) const FORMAT_2: u8 = 2;
-/// Adds the ends to checkpoints, and compressed bodies to the files. Its objects are framed as those of format 2.
-pub(crate) const FORMAT_3: u8 = 3;
+/// Version of a head and of all that is in `data/`, to which each takeover raises a journal. No journal of a later
+/// format is taken.
+pub(crate) const FORMAT: u8 = 3;
 
 pub(crate) const ID_FILE_SUFFIX: &str = ".ids";
 
@@ -143,7 +140,8 @@ pub(crate) struct StoredBlock {
 
 impl StoredBlock {
     pub(crate) fn object_bytes(&self, plain_bytes: u64) -> u64 {
-        self.stored_bytes.unwrap_or(plain_bytes + OVERHEAD_BYTES)
+        self.stored_bytes
+            .unwrap_or_else(|| older_formats::object_bytes(plain_bytes))
     }
 }
 

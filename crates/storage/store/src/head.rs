@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     TakeoverCause,
-    format::{CheckpointId, FORMAT_1, FORMAT_3, is_plain_name},
+    format::{CheckpointId, FORMAT, is_plain_name},
+    older_formats::OLDEST_FORMAT,
 };
 
 /// Time between two writes of a head, which are most of an idle fleet's bill. It leaves a write 5.5 s of the lease.
@@ -73,7 +74,7 @@ pub(crate) struct Head {
     pub(crate) key_ids: BTreeSet<String>,
     pub(crate) waiting: u64,
     pub(crate) bytes: u64,
-    /// The first beat at which the holder couldn't commit, while that lasts. Release 0.3 ignores it.
+    /// The first beat at which the holder couldn't commit, while that lasts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) stuck_at_beat: Option<u64>,
 }
@@ -82,7 +83,6 @@ impl Head {
     /// Returns the head of a journal that nobody has taken yet.
     pub(crate) fn unborn(id: String, cluster: String) -> Self {
         Self {
-            format: FORMAT_1,
             id,
             cluster,
             ..Self::default()
@@ -95,10 +95,10 @@ impl Head {
             format: u64,
         }
         if let Ok(Versioned { format }) = serde_json::from_slice(json)
-            && !(u64::from(FORMAT_1)..=u64::from(FORMAT_3)).contains(&format)
+            && !(u64::from(OLDEST_FORMAT)..=u64::from(FORMAT)).contains(&format)
         {
             return Err(format!(
-                "its head has format {format}, and this release knows only {FORMAT_1} to {FORMAT_3}: upgrade the gateway"
+                "its head has format {format}, and this release knows only {OLDEST_FORMAT} to {FORMAT}: upgrade the gateway"
             ));
         }
         let head = serde_json::from_slice::<Self>(json).ok();
@@ -121,10 +121,12 @@ impl Head {
         checkpoint.is_some_and(|it| it.epoch == self.epoch)
     }
 
-    /// Returns the head by which `holder` takes the journal.
+    /// Returns the head by which `holder` takes the journal. It raises the format, so that no object of this epoch is
+    /// ever found below a head of an older one.
     pub(crate) fn taken_by(mut self, holder: &str, incarnation: String, key_id: String) -> Self {
         self.key_ids.insert(key_id);
         Self {
+            format: FORMAT,
             epoch: self.epoch.saturating_add(1),
             holder: holder.to_owned(),
             incarnation,

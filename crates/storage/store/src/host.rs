@@ -20,9 +20,7 @@ pub struct Settings {
     pub caches: CacheFolders,
     /// Least time between the starts of two commits of one journal.
     pub interval: Duration,
-    /// Format to which each takeover raises a journal. `None`: journals keep theirs, and a new one follows the others.
-    pub format: Option<u8>,
-    /// False if objects and bodies are stored uncompressed in any format.
+    /// False if objects and bodies are stored uncompressed.
     pub compresses: bool,
     /// Bytes into which the local journal and all stored ones must fit for one more to be adopted.
     pub total_bytes: u64,

@@ -15,10 +15,11 @@ use tracing::{error, warn};
 use crate::{
     cache::{Area, LOCK_FILE},
     context::{Context, PARALLEL_REQUESTS, blocking},
-    format::{Checkpoint, DataFolder, FORMAT_3, PlacedBlock, head_name},
+    format::{Checkpoint, DataFolder, PlacedBlock, head_name},
     head::Head,
     mark::{Mark, Position},
     objects::{Listed, Object},
+    older_formats,
     restore::{ENDS_AT_ONCE, check_head_is_current, decode},
     volume::{Fault, Volume},
 };
@@ -245,7 +246,7 @@ impl Inspection<'_> {
         let commit = self.context.keys().decrypt(&name, object);
         let commit = commit.map_err(Fault::Damaged)?;
         let mut changes = decode(&name, &commit)?;
-        if self.head.format >= FORMAT_3 {
+        if !older_formats::may_append_to_blocks(self.head) {
             changes.retain(|(path, change)| !checkpoint.is_behind_blocks(path, *change));
         }
         Ok(changes

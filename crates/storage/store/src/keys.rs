@@ -1,7 +1,7 @@
 //! Encrypts and decrypts objects.
 //!
 //! ```text
-//!  format (1 byte) │ key id (8) │ salt (32) │ ciphertext │ tag (16)
+//!  framing (1 byte) │ key id (8) │ salt (32) │ ciphertext │ tag (16)
 //! ```
 
 use aws_lc_rs::{
@@ -15,8 +15,8 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::{
-    compression::{Encoding, Packed, TRAILER_BYTES},
-    format::{FORMAT_1, FORMAT_2},
+    compression::{Encoding, Packed, TRAILER_BYTES, end_raw},
+    older_formats::FRAMING_1,
 };
 use base::text::hex;
 
@@ -26,11 +26,39 @@ const SALT_BYTES: usize = 32;
 const HEADER_BYTES: usize = 1 + ID_BYTES + SALT_BYTES;
 const TAG_BYTES: usize = 16;
 
-/// Bytes by which an object of format 1 is longer than its content.
+/// Bytes that the encryption adds.
 pub(crate) const OVERHEAD_BYTES: u64 = (HEADER_BYTES + TAG_BYTES) as u64;
 
 /// Each object has a key of its own, which encrypts nothing else, so one nonce serves all.
 const NONCE: [u8; 12] = [0; 12];
+
+/// Says how the content of an object is laid out and authenticated.
+#[derive(Clone, Copy)]
+pub(crate) struct Framing {
+    pub(crate) first_byte: u8,
+    /// If so, nobody can make an object pass for one of another framing.
+    pub(crate) authenticates_first_byte: bool,
+    pub(crate) parse: fn(Bytes) -> Option<Packed>,
+}
+
+const FRAMING: Framing = Framing {
+    first_byte: 2,
+    authenticates_first_byte: true,
+    parse: Packed::parse,
+};
+
+impl Framing {
+    fn of(first_byte: u8) -> Option<Self> {
+        [FRAMING, FRAMING_1]
+            .into_iter()
+            .find(|it| it.first_byte == first_byte)
+    }
+
+    fn associated_data(self, name: &str) -> Aad<Vec<u8>> {
+        let prefix = self.authenticates_first_byte.then_some(self.first_byte);
+        Aad::from([prefix.as_slice(), name.as_bytes()].concat())
+    }
+}
 
 /// The content of an object behind room for its header, so that it is encrypted without a copy.
 pub(crate) struct Plaintext(Vec<u8>);
@@ -60,16 +88,16 @@ impl Plaintext {
     fn into_packed(mut self, encoding: Encoding) -> Vec<u8> {
         let content = self.0.get(HEADER_BYTES..).unwrap_or_default();
         let Some(compressed) = encoding.compress(content) else {
-            return self.into_raw(encoding);
+            return self.into_raw();
         };
         self.0.truncate(HEADER_BYTES);
         self.0.extend_from_slice(compressed.bytes());
         self.0
     }
 
-    fn into_raw(mut self, encoding: Encoding) -> Vec<u8> {
+    fn into_raw(mut self) -> Vec<u8> {
         let len = self.len();
-        encoding.end_raw(&mut self.0, len);
+        end_raw(&mut self.0, len);
         self.0
     }
 
@@ -108,12 +136,15 @@ impl Key {
     }
 
     /// `object` has room for the header in front of its content.
-    fn encrypt(&self, name: &str, mut object: Vec<u8>, format: u8) -> Result<Bytes, String> {
+    fn encrypt(&self, name: &str, mut object: Vec<u8>, framing: Framing) -> Result<Bytes, String> {
         let salt: [u8; SALT_BYTES] = rand::random();
-        object.splice(..HEADER_BYTES, [&[format][..], &self.id, &salt].concat());
+        object.splice(
+            ..HEADER_BYTES,
+            [&[framing.first_byte][..], &self.id, &salt].concat(),
+        );
         let content = object.get_mut(HEADER_BYTES..).unwrap_or_default();
         let nonce = Nonce::assume_unique_for_key(NONCE);
-        let aad = associated_data(format, name);
+        let aad = framing.associated_data(name);
         let tag = (self.for_object(&salt))
             .and_then(|key| key.seal_in_place_separate_tag(nonce, aad, content))
             .map_err(|Unspecified| format!("{name} can't be encrypted"))?;
@@ -127,12 +158,6 @@ impl Key {
         let derived = extracted.expand(&label, &AES_256_GCM)?;
         Ok(LessSafeKey::new(UnboundKey::from(derived)))
     }
-}
-
-/// From format 2 on it has the format, so that nobody can make an object pass for one of another.
-fn associated_data(format: u8, name: &str) -> Aad<Vec<u8>> {
-    let prefix = (format != FORMAT_1).then_some(format);
-    Aad::from([prefix.as_slice(), name.as_bytes()].concat())
 }
 
 impl Keys {
@@ -178,9 +203,9 @@ impl Keys {
     ) -> Result<Bytes, String> {
         let content = match encoding.compress(plain) {
             Some(compressed) => Plaintext::copy_of(compressed.bytes()).0,
-            None => Plaintext::copy_of(plain).into_raw(encoding),
+            None => Plaintext::copy_of(plain).into_raw(),
         };
-        self.first.encrypt(name, content, encoding.format())
+        self.first.encrypt(name, content, FRAMING)
     }
 
     /// Like [`Keys::encrypt`], but the object takes over the memory of `plain`.
@@ -191,7 +216,18 @@ impl Keys {
         encoding: Encoding,
     ) -> Result<Bytes, String> {
         let content = plain.into_packed(encoding);
-        self.first.encrypt(name, content, encoding.format())
+        self.first.encrypt(name, content, FRAMING)
+    }
+
+    /// Like [`Keys::encrypt`], for content that has the layout of its `framing` already.
+    pub(crate) fn encrypt_as_it_is(
+        &self,
+        name: &str,
+        content: &[u8],
+        framing: Framing,
+    ) -> Result<Bytes, String> {
+        self.first
+            .encrypt(name, Plaintext::copy_of(content).0, framing)
     }
 
     pub(crate) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes, String> {
@@ -226,13 +262,13 @@ impl Keys {
     pub(crate) fn authenticate(&self, name: &str, object: Bytes) -> Result<Packed, String> {
         let mut object = Vec::from(object);
         let damaged = || format!("{name} isn't what a gateway has written");
-        let Some(([format @ (FORMAT_1 | FORMAT_2), header @ ..], content)) =
+        let Some(([first_byte, header @ ..], content)) =
             object.split_first_chunk_mut::<HEADER_BYTES>()
         else {
             return Err(damaged());
         };
-        let format = *format;
-        let aad = associated_data(format, name);
+        let framing = Framing::of(*first_byte).ok_or_else(damaged)?;
+        let aad = framing.associated_data(name);
         let (id, salt) = header.split_at(ID_BYTES);
         let Some(key) = self.all().find(|key| key.id == id) else {
             let id = hex(id);
@@ -245,7 +281,7 @@ impl Keys {
             .and_then(|key| Ok(key.open_in_place(nonce, aad, content)?.len()))
             .map_err(|Unspecified| damaged())?;
         let content = Bytes::from(object).slice(HEADER_BYTES..HEADER_BYTES + len);
-        Packed::parse(format, content).ok_or_else(damaged)
+        (framing.parse)(content).ok_or_else(damaged)
     }
 
     fn all(&self) -> impl Iterator<Item = &Key> {

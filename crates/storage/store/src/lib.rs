@@ -16,7 +16,7 @@
 //! - `inspection` protects a cache from a damaged store, and `upkeep` mends the store from a cache.
 //! - `rotation` encrypts the blocks of old keys again.
 //! - `cloud` makes the connection, and `failure` says why a request has failed.
-//! - `format`, `compression` and `keys` say what the objects contain.
+//! - `format`, `compression` and `keys` say what the objects contain, and `older_formats` reads formats 1 and 2.
 //! - `client` repeats requests until their outcome is known.
 //!
 //! docs/dev/store.md explains the format and the protocol.
@@ -49,6 +49,7 @@ mod mark;
 mod metrics;
 pub mod mistakes;
 mod objects;
+mod older_formats;
 mod permits;
 mod probe;
 mod pulse;

@@ -33,7 +33,7 @@ pub(crate) struct Position {
     pub(crate) journal_id: String,
     pub(crate) epoch: u64,
     pub(crate) incarnation: String,
-    /// The holder's [`Settings::lock_id`](crate::Settings::lock_id). Release 0.4 ignores it.
+    /// The holder's [`Settings::lock_id`](crate::Settings::lock_id).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) lock_id: Option<String>,
     /// 0: the epoch's first checkpoint.

@@ -139,7 +139,7 @@ impl Context {
         // Encrypted, so that nothing on the way can compress it.
         let object = self
             .keys()
-            .encrypt(&name, &zeros, Encoding::Format1)
+            .encrypt(&name, &zeros, Encoding::Uncompressed)
             .unwrap_or_default();
         drop(zeros);
         let size_problem = &self.upload_probe.size_problem;

@@ -61,8 +61,6 @@ pub(crate) const RELEASE_WITHIN: Duration = CLOSE_WITHIN
 pub(crate) struct Tenure {
     context: Arc<Context>,
     name: String,
-    /// The takeover raises the journal to this format.
-    least_format: u8,
     times: Mutex<TakeoverTimes>,
     pub(crate) lease: Lease,
     /// Cancelled to make the gateway close and release the journal.
@@ -89,16 +87,10 @@ impl Drop for AbortOnDrop {
 }
 
 impl Tenure {
-    pub(crate) fn new(
-        context: &Arc<Context>,
-        name: &str,
-        least_format: u8,
-        times: TakeoverTimes,
-    ) -> Arc<Self> {
+    pub(crate) fn new(context: &Arc<Context>, name: &str, times: TakeoverTimes) -> Arc<Self> {
         Arc::new(Self {
             context: Arc::clone(context),
             name: name.to_owned(),
-            least_format,
             times: Mutex::new(times),
             lease: Lease::counting_lapses(context.pulse.clone(), context.metrics.lapses.clone()),
             release: context.tasks.token().child_token(),
@@ -158,12 +150,7 @@ impl Tenure {
             previous = context.client.get(&head_name(&self.name), 0).await;
         }
         let head = head.unwrap_or_else(|| Head::unborn(random_id(), settings.cluster.clone()));
-        let mut head = head.taken_by(&settings.holder, random_id(), context.keys().current_id());
-        let format = head.format.max(self.least_format);
-        // This write keeps older releases away, so it precedes every object that they couldn't read.
-        if !planted!(FormatPrecedesHead) {
-            head.format = format;
-        }
+        let head = head.taken_by(&settings.holder, random_id(), context.keys().current_id());
         let gives_permits = self.gives_permits(&head);
         let object = self
             .write_head(&head, previous.as_ref(), gives_permits)
@@ -172,7 +159,7 @@ impl Tenure {
         context.metrics.count_takeover(self.times.lock().cause);
         let (journal, epoch) = (&self.name, head.epoch);
         info!(journal, epoch, "took a stored journal, and restores it");
-        Ok((Head { format, ..head }, object))
+        Ok((head, object))
     }
 
     async fn hold(self: &Arc<Self>, head: Head, object: Object, verdict: Verdict) -> Fault {

@@ -12,6 +12,7 @@ mod messages;
 mod mistakes;
 mod mock;
 mod network;
+mod older_formats;
 mod permits;
 mod ring;
 mod rotation;

@@ -11,11 +11,11 @@ use tracing::warn;
 
 use crate::{
     checkpoint::Uploaded,
-    compression::Encoding,
     context::blocking,
     file::Block,
     format::{BlockOfEnds, PlacedBlock, StoredBlock},
     objects::Listed,
+    older_formats,
     volume::{Fault, Volume},
 };
 
@@ -137,10 +137,11 @@ impl Volume {
         let id = &block.key_id;
         let keys = self.context.keys().encrypting_with(id);
         let keys = keys.ok_or_else(|| format!("--store-key-file lacks the key {id}"))?;
-        let encoding = block
-            .stored_bytes
-            .map_or(Encoding::Format1, |_| self.encoding);
-        keys.encrypt(&self.data.block(block), plain, encoding)
+        let name = self.data.block(block);
+        if older_formats::is_of_format_1(block) {
+            return older_formats::encrypt_lost_block(&keys, &name, plain);
+        }
+        keys.encrypt(&name, plain, self.encoding)
     }
 
     fn needs_block(&self, placed: &PlacedBlock) -> bool {

@@ -14,10 +14,7 @@ use std::{
     time::Instant,
 };
 
-use base::{
-    disk::{Disk, DiskFile},
-    planted,
-};
+use base::disk::{Disk, DiskFile};
 use parking_lot::{Condvar, Mutex, RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -29,7 +26,7 @@ use crate::{
     compression::Encoding,
     context::{Context, blocking},
     file::Layout,
-    format::{DataFolder, FORMAT_3, FileChange, StoredFile},
+    format::{DataFolder, FileChange, StoredFile},
     head::Head,
     inspection::Verdict,
     mark::{MARK_FILE, Mark, Position},
@@ -113,8 +110,6 @@ pub(crate) struct Volume {
     pub(crate) context: Arc<Context>,
     pub(crate) data: DataFolder,
     pub(crate) epoch: u64,
-    /// The format that the head has said since this epoch began.
-    pub(crate) format: u8,
     pub(crate) encoding: Encoding,
     pub(crate) lease: Lease,
     /// Bytes of all blocks and commits that were read, and of all blocks and checkpoints that were written.
@@ -178,8 +173,7 @@ impl Volume {
             context: Arc::clone(context),
             data: DataFolder::of(&head.id),
             epoch: head.epoch,
-            format: head.format,
-            encoding: Encoding::of(head.format, context.settings.compresses),
+            encoding: Encoding::of(context.settings.compresses),
             lease,
             downloaded_bytes: AtomicU64::default(),
             checkpoint_bytes: AtomicU64::default(),
@@ -446,8 +440,7 @@ impl Volume {
     }
 
     fn new_node(&self, path: &str, layout: Layout) -> Arc<Node> {
-        let is_carried = self.format >= FORMAT_3 || planted!(EndsInAnyFormat);
-        let has_end = is_carried && Area::History.file_at(path).is_some();
+        let has_end = Area::History.file_at(path).is_some();
         Arc::new(Node {
             content: Mutex::default(),
             meta: Mutex::new(Meta {

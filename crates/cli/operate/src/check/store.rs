@@ -73,9 +73,6 @@ pub(super) fn check(
         lists.push(list.ok());
     }
     notes.extend(stopped);
-    let journals = lists.iter().flatten().flat_map(|list| &list.journals);
-    let oldest_format = journals.filter_map(|journal| journal.format).min();
-    notes.extend(oldest_format.and_then(note_on_format).map(str::to_owned));
     let lists = Lists(lists);
     let (names, expected) = (lists.names(), lists.expected(asked).collect());
     let left_out: Vec<_> = names.difference(&expected).copied().collect();
@@ -139,18 +136,6 @@ fn complaints(status: &StoreStatus) -> Vec<String> {
         .chain(of_caches)
         .chain(of_external)
         .collect()
-}
-
-const fn note_on_format(format: u8) -> Option<&'static str> {
-    match format {
-        1 => Some(
-            "the store has journals of format 1. Format 2 uploads less and remembers more ids, but rules out a rollback to 0.4.0: see gateway.store.format",
-        ),
-        2 => Some(
-            "the store has journals of format 2. Format 3 needs less CPU, room and requests, but rules out a rollback to 0.6.0: see gateway.store.format",
-        ),
-        _ => None,
-    }
 }
 
 #[cfg(test)]

@@ -107,10 +107,8 @@ impl StoredJournals {
         let journals = &self.neighbours.journals;
         let files = JournalFiles::Stored(held.clone());
         let mut options = journal_options(&self.environment().config);
-        if held.journal_disk.allows_id_files() {
-            // Without id files, each remembered id is copied again and again.
-            options.keys_per_ingestor = options.keys;
-        }
+        // A stored journal has id files, so no remembered id is copied again and again.
+        options.keys_per_ingestor = options.keys;
         let journal = journals.open_another(files, options).await?;
         let local = Arc::clone(&journals.local);
         let (open, name) = (Arc::clone(&self.open), held.name.clone());

@@ -92,11 +92,8 @@ fn flags(seed: u64, episodes: &[Episode]) -> Config {
         config.ring.gateways_per_endpoint = 2;
     }
     // Some histories are uncompressed: their padded bodies would shrink to nothing, and fill no link.
-    match seed % 7 {
-        3 => config.store.format = Some(1),
-        4 => config.store.format = Some(2),
-        2 | 5 | 6 => {}
-        _ => config.store.compression = config::StoreCompression::Off,
+    if seed % 7 < 2 {
+        config.store.compression = config::StoreCompression::Off;
     }
     config
 }

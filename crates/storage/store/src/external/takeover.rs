@@ -151,11 +151,9 @@ impl Takeover {
     }
 
     fn begin_tenure(&mut self, name: String, head: Head, object: Object) {
-        // The other cluster may return with an older release.
-        let format = head.format + u8::from(planted!(RecoveryChangesFormat));
         let times =
             TakeoverTimes::begin(TakeoverCause::Recovery, Duration::ZERO, self.context.now());
-        let tenure = Tenure::new(&self.context, &name, format, times);
+        let tenure = Tenure::new(&self.context, &name, times);
         let fault = Arc::<OnceLock<_>>::default();
         let (running, ended) = (Arc::clone(&tenure), Arc::clone(&fault));
         self.context.tasks.spawn("external journal", async move {

@@ -16,7 +16,7 @@ use crate::{
 /// Time between two looks for new journals.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// Longest time between two listings. They find a head that a person has put back, or that release 0.3 has created.
+/// Longest time between two listings. They find a head that a person has put back.
 const LIST_EVERY: Duration = Duration::from_mins(1);
 
 /// Number of looks that list the heads after a journal was created. The first listing may lag.

@@ -26,17 +26,14 @@ pub(super) struct Job {
 }
 
 impl Shared {
-    /// `default_format` counts if no format is set.
     pub(super) fn start_tenure(
         self: &Arc<Self>,
         name: &str,
         journal: &mut Journal,
         found: Option<(Head, Object)>,
-        default_format: u8,
         times: TakeoverTimes,
     ) {
-        let format = self.context.settings.format.unwrap_or(default_format);
-        let tenure = Tenure::new(&self.context, name, format, times);
+        let tenure = Tenure::new(&self.context, name, times);
         journal.prefetched = None;
         let (shared, owned_name, held) = (Arc::clone(self), name.to_owned(), Arc::clone(&tenure));
         let work = async move {

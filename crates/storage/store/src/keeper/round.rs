@@ -14,7 +14,7 @@ use crate::{
     Lease, StartError, TakeoverCause,
     context::random_id,
     failure::Failure,
-    format::{FORMAT_1, FORMAT_3, head_name, is_plain_name},
+    format::{head_name, is_plain_name},
     head::{
         GatewayRole, Head, RENEW_EVERY, Step, Watch, lack_of_room, next_step, objection_to_creating,
     },
@@ -252,10 +252,9 @@ impl Shared {
             return;
         }
         if round.lacks_own && may_create {
-            let format = view.oldest_format();
             let journal = view.journals.entry(own.clone()).or_default();
             let times = TakeoverTimes::begin(TakeoverCause::Created, Duration::ZERO, context.now());
-            self.start_tenure(own, journal, None, format, times);
+            self.start_tenure(own, journal, None, times);
         }
         // Only in a store that is known to be the right one. The inspection sets such a cache aside.
         for name in round.headless.iter().filter(|_| may_create) {
@@ -313,7 +312,7 @@ impl Shared {
             Step::Wait => {}
             Step::Take(cause) => {
                 if let Some(times) = self.begin_takeover(cause, &head, &watch) {
-                    self.start_tenure(name, journal, Some((head, object)), FORMAT_1, times);
+                    self.start_tenure(name, journal, Some((head, object)), times);
                 }
             }
             Step::Prefetch | Step::AskBack => self.start_prefetch(name, journal, head, step),
@@ -355,15 +354,6 @@ impl Shared {
 }
 
 impl View {
-    /// A head of an older format shows that the operator hasn't ruled older releases out.
-    fn oldest_format(&self) -> u8 {
-        let heads = self
-            .journals
-            .values()
-            .filter_map(|it| it.sighting.as_ref()?.head.as_ref().ok());
-        heads.map(|head| head.format).min().unwrap_or(FORMAT_3)
-    }
-
     fn own_head(&self, own: &str) -> Option<Head> {
         self.journals.get(own)?.tenure()?.head()
     }

@@ -92,7 +92,6 @@ impl Bucket {
             cluster: cluster.to_owned(),
             caches: CacheFolders::at(cache),
             interval: Duration::ZERO,
-            format: None,
             compresses: true,
             total_bytes: 1 << 40,
             is_retired: false,

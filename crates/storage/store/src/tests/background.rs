@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use super::{
-    KEY,
     fleet::{Fleet, Pod},
     rotation::{journal, until},
     scenes::empty,
@@ -15,16 +14,16 @@ const CHECKPOINT_BYTES: u64 = 100_000;
 /// Each open upload then stores a block at most twice a second.
 const WRITE_DELAY: Duration = Duration::from_millis(500);
 
-/// Returns a gateway that has committed so many files. It uses format 2, in which each needs a block of its own.
+/// Returns a gateway that has committed so many files. Those of the journal have no ends, so each needs a block.
 pub(super) async fn start_with_small_files(fleet: &Fleet, files: usize) -> Pod {
-    let pod = fleet.start_with("g0", empty(), KEY, |it| it.format = Some(2));
+    let pod = fleet.start("g0", empty());
     until(fleet, 30, || pod.serves("g0")).await;
     let held = journal(&pod);
     for number in 0..files {
         let file = held
             .journal
-            .history_disk
-            .create(&format!("end-{number}"), 0);
+            .journal_disk
+            .create(&format!("small-{number}"), 0);
         file.unwrap().write_at(0, b"event").unwrap();
     }
     held.append().await.unwrap();

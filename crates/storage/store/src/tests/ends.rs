@@ -61,23 +61,16 @@ async fn an_end_may_exceed_a_block_but_crashes_do_not_add_to_it_for_ever() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn older_formats_get_neither_ends_nor_compressed_bodies() {
-    for format in 1..=3 {
-        let scene = Scene::start_in_format(Some(format)).await;
-        scene.append(FILE, b"end");
-        let disk = &journal(&scene.pod).journal.journal_disk;
-        let features = [scene.end_bytes(FILE) > 0, disk.compresses_bodies()];
-        assert_eq!(features, [format == 3; 2]);
+async fn bodies_are_compressed_unless_compression_is_off() {
+    for compresses in [true, false] {
+        let fleet = Fleet::new(1);
+        let pod = fleet.start_with("g0", empty(), KEY, |it| it.compresses = compresses);
+        until(&fleet, 30, || pod.serves("g0")).await;
+        assert_eq!(
+            journal(&pod).journal.journal_disk.compresses_bodies(),
+            compresses
+        );
     }
-}
-
-#[tokio::test(start_paused = true)]
-async fn bodies_stay_plain_without_compression() {
-    let fleet = Fleet::new(1);
-    let pod = fleet.start_with("g0", empty(), KEY, |it| it.compresses = false);
-    until(&fleet, 30, || pod.serves("g0")).await;
-    assert_eq!(fleet.store.head("g0").format, 3);
-    assert!(!journal(&pod).journal.journal_disk.compresses_bodies());
 }
 
 #[tokio::test(start_paused = true)]
@@ -357,15 +350,7 @@ async fn no_object_has_the_end_of_a_removed_file_after_the_next_checkpoint() {
     assert_eq!(scene.objects_with(b"bob@").len(), 1);
 }
 
-pub(super) const PLANTED: [(Mistake, fn()); 10] = [
-    (
-        Mistake::EndsInAnyFormat,
-        older_formats_get_neither_ends_nor_compressed_bodies,
-    ),
-    (
-        Mistake::CompressesBodiesInAnyFormat,
-        older_formats_get_neither_ends_nor_compressed_bodies,
-    ),
+pub(super) const PLANTED: [(Mistake, fn()); 8] = [
     (
         Mistake::EndsIgnoreRewrites,
         a_file_may_change_in_any_way_while_a_checkpoint_waits_to_read_its_end,

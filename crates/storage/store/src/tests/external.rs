@@ -7,7 +7,7 @@ use tokio::time::timeout;
 
 use super::{
     KEY, OTHER_KEY,
-    fleet::{Fleet, Gateway, MemoryCaches, settings, small_sizes},
+    fleet::{Fleet, Gateway, MemoryCaches, settings},
     scenes::{empty, fleet_of},
 };
 use crate::{
@@ -38,7 +38,7 @@ impl Rescuer {
         let bucket = gateway.link.bucket(keys);
         let mut own = settings("g0", bucket.clone());
         own.cluster = cluster.to_owned();
-        let surroundings = (Arc::clone(&caches) as Arc<dyn Caches>, small_sizes());
+        let surroundings = (Arc::clone(&caches) as Arc<dyn Caches>, fleet.sizes);
         let clock = Arc::clone(&fleet.store.clock);
         let store = ExternalStore::start_in(surroundings, bucket, &own, clock, &gateway.tasks);
         Self {

@@ -44,6 +44,8 @@ type Files = BTreeMap<String, Vec<u8>>;
 pub(super) struct Ledger {
     /// Whether senders send and journals write.
     pub(super) is_busy: bool,
+    /// Whether the bucket began with a recorded journal, which has files but no log.
+    pub(super) began_with_sample: bool,
     /// Each journal reports so many more live bytes.
     pub(super) extra_backlog_bytes: u64,
     /// The files but the log, after each entry. An entry is its index here.
@@ -173,7 +175,6 @@ pub(super) fn settings(name: &str, bucket: crate::Bucket) -> Settings {
         cluster: "cluster-1".to_owned(),
         caches: crate::CacheFolders::in_memory(Arc::default(), Arc::default()),
         interval: Duration::from_millis(50),
-        format: None,
         compresses: true,
         total_bytes: 1 << 20,
         is_retired: false,
@@ -349,7 +350,8 @@ impl RandomJournal {
     async fn recover(&self) -> io::Result<()> {
         let (store, journal) = (&self.link.store, &self.journal);
         let log = self.read(LOG).await?;
-        store.require(log.is_none() == journal.is_new, "is_new is wrong");
+        let is_new = log.is_none() && !self.ledger.lock().began_with_sample;
+        store.require(is_new == journal.is_new, "is_new is wrong");
         let log = log.unwrap_or_default();
         let entries = log.as_chunks().0.iter().map(|it| u64::from_le_bytes(*it));
         let last = entries.clone().next_back();

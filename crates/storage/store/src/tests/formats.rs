@@ -1,4 +1,4 @@
-//! Tests the encryption, the encoding of commits, the choice of a format, and that each format stays readable.
+//! Tests the encryption, the encoding of commits, and that each format stays readable.
 
 use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
 
@@ -12,8 +12,7 @@ use journal::{
 
 use super::{
     KEY, OTHER_KEY,
-    fleet::Fleet,
-    scenes::{empty, write_for},
+    network::Store,
     wal::{Machine, read},
 };
 use crate::{
@@ -21,6 +20,7 @@ use crate::{
     format::{BLOCK_BYTES, FileChange, StoredBlock},
     head::{DiskSpace, lack_of_room},
     keys::{Keys, Plaintext},
+    older_formats::encrypt_lost_block,
 };
 
 /// Objects by name, in base64. Never write it again: a new format gets a new sample.
@@ -28,14 +28,16 @@ fn sample_file(format: u8) -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("src/tests/format-{format}.json"))
 }
 
-fn machine_with_sample(format: u8) -> Machine {
+pub(super) fn write_sample(store: &Store, format: u8) {
     let sample = fs::read(sample_file(format)).unwrap();
-    let machine = Machine::new(BLOCK_BYTES);
     for (name, text) in serde_json::from_slice::<BTreeMap<String, String>>(&sample).unwrap() {
-        machine
-            .store
-            .write(&name, STANDARD.decode(text).unwrap().into());
+        store.write(&name, STANDARD.decode(text).unwrap().into());
     }
+}
+
+fn machine_with_sample(format: u8) -> Machine {
+    let machine = Machine::new(BLOCK_BYTES);
+    write_sample(&machine.store, format);
     machine
 }
 
@@ -76,24 +78,6 @@ async fn the_sample_of_format_3_is_restored() {
     assert_eq!(stored[0].as_ref().unwrap().event.body, vec![b'x'; 10_000]);
 }
 
-#[tokio::test(start_paused = true)]
-async fn only_the_operator_changes_the_format_of_a_fleet() {
-    let fleet = Fleet::new(1);
-    let formats_after_start = async |name: &str, format| {
-        let pod = fleet.start_with(name, empty(), KEY, |it| it.format = format);
-        write_for(&fleet, 30).await;
-        pod.kill();
-        let journals = pod.keeper.status().journals;
-        Vec::from_iter(journals.iter().filter_map(|it| it.format))
-    };
-    assert_eq!(formats_after_start("g0", None).await, [3]);
-    assert_eq!(formats_after_start("g1", Some(1)).await, [3, 1]);
-    assert_eq!(formats_after_start("g2", None).await, [3, 1, 1]);
-    assert_eq!(formats_after_start("g2", Some(2)).await, [3, 2, 2]);
-    assert_eq!(formats_after_start("g3", None).await, [3, 2, 2, 2]);
-    assert_eq!(formats_after_start("g3", Some(3)).await, [3, 3, 3, 3]);
-}
-
 #[test]
 fn the_sample_of_format_1_is_restored() {
     let machine = machine_with_sample(1);
@@ -108,9 +92,10 @@ fn the_sample_of_format_1_is_restored() {
 
 #[test]
 fn an_object_opens_only_whole_under_its_name_and_with_its_key() {
-    for encoding in [Encoding::Format1, Encoding::Uncompressed, Encoding::Lz4] {
-        assert_sealed(encoding);
+    for encoding in [Encoding::Uncompressed, Encoding::Lz4] {
+        assert_sealed(|keys, name, plain| keys.encrypt(name, plain, encoding));
     }
+    assert_sealed(encrypt_lost_block);
 }
 
 /// Both fingerprints are OpenSSL's.
@@ -172,7 +157,7 @@ fn content_is_decompressed_only_to_its_stated_length() {
     let at = content.len() - 5;
     for length in [999, 1_000, 1_001, u32::MAX] {
         content[at..at + 4].copy_from_slice(&length.to_le_bytes());
-        let packed = Packed::parse(2, content.clone().into());
+        let packed = Packed::parse(content.clone().into());
         assert_eq!(packed.is_none(), length == u32::MAX);
         assert_eq!(
             packed.is_some_and(|it| it.unpack("a").is_ok()),
@@ -181,14 +166,11 @@ fn content_is_decompressed_only_to_its_stated_length() {
     }
 }
 
-fn assert_sealed(encoding: Encoding) {
+fn assert_sealed(encrypt: impl Fn(&Keys, &str, &[u8]) -> Result<Bytes, String>) {
     let keys = Keys::parse(KEY).unwrap();
-    let object = keys.encrypt("data/a", b"a secret event", encoding).unwrap();
+    let object = encrypt(&keys, "data/a", b"a secret event").unwrap();
     assert!(!object.windows(6).any(|it| it == b"secret"));
-    assert_ne!(
-        object,
-        keys.encrypt("data/a", b"a secret event", encoding).unwrap()
-    );
+    assert_ne!(object, encrypt(&keys, "data/a", b"a secret event").unwrap());
     let rotated = Keys::parse(&format!("{OTHER_KEY}\r\n{KEY}\r\n")).unwrap();
     assert_eq!(
         rotated.decrypt("data/a", object.clone()).unwrap(),
@@ -201,7 +183,7 @@ fn assert_sealed(encoding: Encoding) {
     assert!(lacking.unwrap_err().contains("--store-key-file"));
     for index in 0..object.len() {
         let mut changed = object.to_vec();
-        // In the first byte, this swaps the two formats.
+        // In the first byte, this swaps the two framings.
         changed[index] ^= 3;
         keys.decrypt("data/a", Bytes::from(changed)).unwrap_err();
         keys.decrypt("data/a", object.slice(..index)).unwrap_err();

@@ -44,9 +44,9 @@ fn simulate_for(mistake: Mistake, seed: u64) -> Verdict {
         | Mistake::OtherSizeMeansMissing
         | Mistake::TrimsWithoutInspection
         | Mistake::LaterEpochMeansNewer => play(Plot::BadDay),
-        Mistake::TakesRenewedExternalHead
-        | Mistake::EncryptsExternalWithOwnKey
-        | Mistake::RecoveryChangesFormat => play(Plot::Recoveries),
+        Mistake::TakesRenewedExternalHead | Mistake::EncryptsExternalWithOwnKey => {
+            play(Plot::Recoveries)
+        }
         Mistake::CommonFreezeCountsAsSilence => {
             paused(async { RingFleet::start(seed).await?.common_faults().await })
         }

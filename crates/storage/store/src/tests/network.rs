@@ -167,6 +167,7 @@ impl Store {
         }
         if let Some(journal) = name.strip_prefix("heads/") {
             let head: Head = serde_json::from_slice(&bytes).unwrap();
+            self.require(head.format == 3, "a journal is held in an older format");
             let now = self.clock.instant();
             let written = (head.clone(), now);
             if let Some((old, _)) = self.heads.lock().insert(journal.to_owned(), written) {
@@ -179,17 +180,7 @@ impl Store {
                         "a head is taken during its lease",
                     );
                 }
-                self.require(head.format >= old.format, "a format goes back");
-                let may_change = rise == 1 && head.holder.starts_with("pod-");
-                self.require(
-                    head.format == old.format || may_change,
-                    "a format changes, and not by a takeover of its own fleet",
-                );
             }
-        } else if bytes.first() == Some(&2) {
-            let is_old = |(head, _): &(Head, _)| head.format == 1 && name.contains(&head.id);
-            let misleads = self.heads.lock().values().any(is_old);
-            self.require(!misleads, "release 0.4 would meet an object of format 2");
         }
         let version = version_of(&bytes);
         self.write(name, bytes);

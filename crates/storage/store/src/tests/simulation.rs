@@ -24,33 +24,14 @@ pub(super) fn require(holds: bool, rule: &str) -> Verdict {
 struct History {
     fleet: Fleet,
     pods: [Pod; 3],
-    formats: Formats,
     has_ring: bool,
     /// The key file of the gateways that start from now on.
     keys: String,
 }
 
-#[derive(Clone, Copy)]
-enum Formats {
-    /// The fleet begins in format 1, and restarted gateways have different settings.
-    Mixed,
-    Old(u8),
-    New,
-}
-
-impl Formats {
-    fn start(self, fleet: &Fleet, index: usize, caches: MemoryCaches, keys: &str) -> Pod {
-        let takeovers = fleet.takeovers();
-        fleet.start_with(NAMES[index], caches, keys, |settings| {
-            settings.compresses = index > 0;
-            settings.format = match self {
-                Self::Mixed if takeovers > 0 => [None, Some(2), Some(3)][index],
-                Self::Mixed => Some(1),
-                Self::Old(format) => Some(format),
-                Self::New => None,
-            };
-        })
-    }
+/// The first gateway doesn't compress.
+fn start(fleet: &Fleet, index: usize, caches: MemoryCaches, keys: &str) -> Pod {
+    fleet.start_with(NAMES[index], caches, keys, |it| it.compresses = index > 0)
 }
 
 impl History {
@@ -64,7 +45,7 @@ impl History {
 
     fn restart(&mut self, index: usize, caches: MemoryCaches) {
         self.require_no_alarm(&self.pods[index]);
-        self.pods[index] = self.formats.start(&self.fleet, index, caches, &self.keys);
+        self.pods[index] = start(&self.fleet, index, caches, &self.keys);
         self.join_ring(index);
     }
 
@@ -162,7 +143,7 @@ impl History {
         let store = &self.fleet.store;
         let keys = Keys::parse(KEY)?;
         for name in store.names_with("/block-") {
-            if let Some(object) = store.read(&name).filter(|it| it[0] == 2) {
+            if let Some(object) = store.read(&name) {
                 let plain = keys.decrypt(&name, object)?;
                 store.write(&name, keys.encrypt(&name, &plain, Encoding::Uncompressed)?);
             }
@@ -419,14 +400,10 @@ pub(super) enum Plot {
 pub(super) fn simulate(seed: u64, plot: Plot) -> Result<(usize, u64), String> {
     paused(async {
         let fleet = Fleet::new(seed);
-        let old = Formats::Old(if seed % 12 < 6 { 1 } else { 2 });
-        let formats = [Formats::Mixed, old, Formats::New][seed as usize % 3];
-        let pods =
-            [0, 1, 2].map(|index| formats.start(&fleet, index, MemoryCaches::default(), KEY));
+        let pods = [0, 1, 2].map(|index| start(&fleet, index, MemoryCaches::default(), KEY));
         let mut history = History {
             fleet,
             pods,
-            formats,
             has_ring: seed % 2 == 1,
             keys: KEY.to_owned(),
         };

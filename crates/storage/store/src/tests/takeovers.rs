@@ -291,7 +291,7 @@ fn a_release_without_permits_keeps_the_10_seconds_in_both_roles() {
 
 /// A request takes 45 ms of simulated time on average.
 #[tokio::test(start_paused = true)]
-async fn a_takeover_in_format_2_uploads_a_thousand_histories_within_two_seconds() {
+async fn a_takeover_uploads_two_thousand_blocks_within_two_seconds() {
     let fleet = Fleet::new(1);
     let old = background::start_with_small_files(&fleet, 2_000).await;
     old.kill();

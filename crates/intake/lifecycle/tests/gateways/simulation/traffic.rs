@@ -92,7 +92,7 @@ impl Fleet {
 
     pub(super) async fn post(&self, pod: &Pod, number: usize, bytes: usize) {
         let store = &self.world().config.store;
-        let compresses = store.format.is_none() && store.compression == StoreCompression::Lz4;
+        let compresses = store.compression == StoreCompression::Lz4;
         let least_bytes = if compresses { COMPRESSED_FROM } else { 0 };
         self.ledger.lock().0[number].body_bytes = bytes.max(least_bytes);
         let event = self.ledger.lock().0[number].clone();

@@ -27,10 +27,6 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) async fn start() -> Self {
-        Self::start_in_format(None).await
-    }
-
-    pub(super) async fn start_in_format(format: Option<u8>) -> Self {
         let mut fleet = Fleet::new(1);
         fleet.sizes = Sizes {
             block_bytes: BLOCK_BYTES as u64,
@@ -41,7 +37,7 @@ impl Scene {
             },
             ..Sizes::default()
         };
-        let pod = fleet.start_with("g0", empty(), KEY, |it| it.format = format);
+        let pod = fleet.start("g0", empty());
         until(&fleet, 30, || pod.serves("g0")).await;
         Self { fleet, pod }
     }
