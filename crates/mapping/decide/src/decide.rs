@@ -311,7 +311,7 @@ impl CompiledSpec {
         dedup: DedupKind,
     ) -> BTreeMap<String, String> {
         let event = &record.event;
-        let payload_hex: String = event.payload.0.iter().map(|b| format!("{b:02x}")).collect();
+        let payload_hex = base::text::hex(&event.payload.0);
         let mut entries = BTreeMap::from([
             (
                 annotations::RECEIVED_AT,

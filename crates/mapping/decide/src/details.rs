@@ -65,8 +65,7 @@ fn sha256_hex(details: &BTreeMap<&str, AsJson<'_>>) -> String {
     let mut hasher = Hasher(Sha256::new());
     // This can't fail: all keys are texts, and the hasher takes everything.
     drop(serde_json::to_writer(&mut hasher, details));
-    let digest = hasher.0.finalize();
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
+    base::text::hex(&hasher.0.finalize())
 }
 
 struct Hasher(Sha256);
@@ -101,7 +100,7 @@ mod tests {
     fn large_entries_are_dropped_and_named() {
         let details = json!({ "log": "x".repeat(70_000), "user": "root" });
         let digest = Sha256::digest(details.to_string());
-        let hex: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+        let hex = base::text::hex(&digest);
         let Json::Object(details) = details else {
             panic!()
         };

@@ -75,11 +75,7 @@ const PAYLOAD_SUFFIX_BYTES: usize = 4;
 /// Returns a new id for an event whose sender has used its id before, for another payload.
 #[must_use]
 pub fn with_payload_suffix(event_id: &str, payload: &[u8; 32]) -> String {
-    let digest: String = payload
-        .iter()
-        .take(PAYLOAD_SUFFIX_BYTES)
-        .map(|b| format!("{b:02x}"))
-        .collect();
+    let digest = base::text::hex_of_first(PAYLOAD_SUFFIX_BYTES, payload);
     format!("{event_id}~{digest}")
 }
 

@@ -57,8 +57,7 @@ pub(crate) fn clipped(text: &str, max_chars: usize) -> Cow<'_, str> {
 
 fn hash(text: &str) -> String {
     let digest = names::digest(&[text.as_bytes()]);
-    let bytes = digest.iter().take(HASH_CHARS / 2);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    base::text::hex_of_first(HASH_CHARS / 2, &digest)
 }
 
 #[cfg(test)]

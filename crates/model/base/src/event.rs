@@ -179,7 +179,7 @@ pub struct KeyHash(pub [u8; 16]);
 
 impl fmt::Debug for KeyHash {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|b| write!(f, "{b:02x}"))
+        f.write_str(&crate::text::hex(&self.0))
     }
 }
 

@@ -178,7 +178,7 @@ pub struct PayloadDigest(pub [u8; 32]);
 
 impl fmt::Debug for PayloadDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|b| write!(f, "{b:02x}"))
+        f.write_str(&crate::text::hex(&self.0))
     }
 }
 
@@ -188,7 +188,7 @@ pub struct SpecDigest(pub [u8; 32]);
 
 impl fmt::Debug for SpecDigest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().take(6).try_for_each(|b| write!(f, "{b:02x}"))
+        f.write_str(&crate::text::hex_of_first(6, &self.0))
     }
 }
 

@@ -2,10 +2,18 @@
 
 use std::error::Error;
 
+use data_encoding::HEXLOWER;
+
 /// Returns the bytes as lower-case hexadecimal digits.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
     prefixed_hex("", bytes)
+}
+
+/// Returns the first `count` bytes as [`hex`] does, or all if there are fewer.
+#[must_use]
+pub fn hex_of_first(count: usize, bytes: &[u8]) -> String {
+    hex(bytes.get(..count).unwrap_or(bytes))
 }
 
 /// Returns the bytes as [`hex`] does, behind a prefix such as `sha256=`.
@@ -13,11 +21,7 @@ pub fn hex(bytes: &[u8]) -> String {
 pub fn prefixed_hex(prefix: &str, bytes: &[u8]) -> String {
     let mut text = String::with_capacity(prefix.len() + bytes.len() * 2);
     text.push_str(prefix);
-    for byte in bytes {
-        for digit in [byte >> 4, byte & 15] {
-            text.extend(char::from_digit(u32::from(digit), 16));
-        }
-    }
+    HEXLOWER.encode_append(bytes, &mut text);
     text
 }
 

@@ -168,7 +168,7 @@ pub fn digest(key: Option<&str>, uid: &str, action: &Action, changes: &[FieldCha
     let changes = key.map(|_| changes);
     let input = json!([key, uid, action.delete.is_some(), changes]).to_string();
     let digest = Sha256::digest(input.as_bytes());
-    let mut digits: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    let mut digits = base::text::hex(&digest);
     digits.truncate(DIGEST_DIGITS);
     digits
 }

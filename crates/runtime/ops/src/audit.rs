@@ -20,9 +20,7 @@ const MAX_REFS_PER_LINE: usize = 256;
 /// Returns the first 16 hex digits of the SHA-256 of an event's id.
 #[must_use]
 pub fn ref_of(event_id: &str) -> String {
-    let digest = Sha256::digest(event_id);
-    let first = digest.first_chunk().copied().unwrap_or_default();
-    format!("{:016x}", u64::from_be_bytes(first))
+    base::text::hex_of_first(8, &Sha256::digest(event_id))
 }
 
 /// The refs of some events, by the `namespace/name` of their Ingestors.

@@ -3,6 +3,7 @@
 use std::{borrow::Cow, fmt};
 
 use api::ingestor::TimestampFormat;
+use data_encoding::{HEXLOWER, HEXLOWER_PERMISSIVE};
 use http::{HeaderName, HeaderValue};
 use jiff::Timestamp;
 use serde::de::{Deserializer as _, IgnoredAny, MapAccess, Visitor};
@@ -58,25 +59,17 @@ pub(super) fn check_fresh(signed_at: i64, now: i64, tolerance: u32) -> Result<()
 
 /// Decodes lower-case hexadecimal digits into `out`. There must be exactly two per byte of `out`.
 pub(super) fn decode_lower_hex(text: &[u8], out: &mut [u8]) -> Option<()> {
-    let digit = |byte: u8| match byte {
-        b'0'..=b'9' => Some(byte - b'0'),
-        b'a'..=b'f' => Some(byte - b'a' + 10),
-        _ => None,
-    };
+    // The library panics on another length.
     if text.len() != out.len() * 2 {
         return None;
     }
-    let (pairs, _) = text.as_chunks::<2>();
-    for ([high, low], byte) in pairs.iter().zip(out) {
-        *byte = digit(*high)? << 4 | digit(*low)?;
-    }
-    Some(())
+    HEXLOWER.decode_mut(text, out).ok().map(drop)
 }
 
 /// Decodes hexadecimal digits in either case, as providers show keys.
 pub(super) fn decode_hex(text: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
-    let mut bytes = Zeroizing::new(vec![0; text.len() / 2]);
-    decode_lower_hex(&Zeroizing::new(text.to_ascii_lowercase()), &mut bytes)?;
+    let mut bytes = Zeroizing::new(vec![0; HEXLOWER_PERMISSIVE.decode_len(text.len()).ok()?]);
+    HEXLOWER_PERMISSIVE.decode_mut(text, &mut bytes).ok()?;
     Some(bytes)
 }
 

@@ -470,6 +470,12 @@ proptest! {
         let text = sign::hex(&bytes);
         let mut out = vec![0; bytes.len()];
         prop_assert_eq!(decode_lower_hex(text.as_bytes(), &mut out), Some(()));
-        prop_assert_eq!(out, bytes);
+        prop_assert_eq!(&out, &bytes);
+        let upper = text.to_uppercase();
+        prop_assert_eq!(decode_lower_hex(upper.as_bytes(), &mut out).is_some(), upper == text);
+        prop_assert_eq!(&*crate::read::decode_hex(upper.as_bytes()).unwrap(), &bytes);
+        for longer in [text.clone() + "0", text + "00"] {
+            prop_assert_eq!(decode_lower_hex(longer.as_bytes(), &mut out), None);
+        }
     }
 }

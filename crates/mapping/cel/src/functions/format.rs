@@ -128,14 +128,14 @@ fn write_hex(
     budget: &mut Budget,
     output: &mut String,
 ) -> std::fmt::Result {
-    use std::fmt::Write as _;
     budget
         .charge_bytes(bytes.len())
         .map_err(|_spent| std::fmt::Error)?;
-    bytes.iter().try_for_each(|byte| match verb {
-        'x' => write!(output, "{byte:02x}"),
-        _ => write!(output, "{byte:02X}"),
-    })
+    match verb {
+        'x' => data_encoding::HEXLOWER.encode_append(bytes, output),
+        _ => data_encoding::HEXUPPER.encode_append(bytes, output),
+    }
+    Ok(())
 }
 
 /// Appends a CEL value to `output`, as text. Every element of a list or map costs work from the budget, since a short

@@ -705,7 +705,7 @@ fn decision_is_deterministic() {
     let decision = compiled(mapping).decide(&record(&body.to_string()));
     assert_eq!(words(&decision.items), ["write 0", "write 1", "write 2"]);
     let digest = names::digest(&[format!("{decision:?}").as_bytes()]);
-    let hex: String = digest.iter().map(|byte| format!("{byte:02x}")).collect();
+    let hex = base::text::hex(&digest);
     assert_eq!(
         hex,
         "c9e6eb9521bcd00b70bfd52526ce1fb5451c905cd5686e0e21e9918203eeb3d1"

@@ -36,7 +36,5 @@ impl KeyPrefix {
 
 /// Returns the first bytes of a text's SHA-256 in hexadecimal.
 pub(super) fn short_hash(text: &str, bytes: usize) -> String {
-    let digest = Sha256::digest(text);
-    let first = digest.iter().take(bytes);
-    first.map(|byte| format!("{byte:02x}")).collect()
+    base::text::hex_of_first(bytes, &Sha256::digest(text))
 }

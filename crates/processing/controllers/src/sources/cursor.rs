@@ -20,9 +20,7 @@ use base::{LogId, Millis};
 pub fn digest(source: ClusterSource<'_>) -> String {
     // Serialization leaves out fields with default values, so that a field added in a later release changes no digest.
     let text = serde_json::to_vec(&source).unwrap_or_default();
-    let digest = Sha256::digest(&text);
-    let bytes = digest.iter().take(8);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    base::text::hex_of_first(8, &Sha256::digest(&text))
 }
 
 /// Converts `spec.source.informer` to list/watch settings: whether existing objects (`initial`) and `deletions` become

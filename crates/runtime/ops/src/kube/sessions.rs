@@ -53,9 +53,7 @@ const FORGET_EVERY: Duration = Duration::from_mins(1);
 /// Returns the name of the session that has this secret.
 #[must_use]
 pub fn name_of(secret: &[u8]) -> String {
-    let digest = Sha256::digest(secret);
-    let bytes = digest.iter().take(NAME_DIGITS / 2);
-    bytes.map(|byte| format!("{byte:02x}")).collect()
+    base::text::hex_of_first(NAME_DIGITS / 2, &Sha256::digest(secret))
 }
 
 /// Who asks, and which events they may see or send.
