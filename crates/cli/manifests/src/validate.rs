@@ -149,7 +149,10 @@ fn require_content(input: Input) -> io::Result<Input> {
 
 /// Reads a file, or standard input, as text.
 pub(super) fn read_input(file: &Path, streams: &mut Streams<'_>) -> io::Result<Input> {
-    let text = decode_text(read_bytes(file, streams)?)?;
+    let bytes = read_bytes(file, streams)?;
+    let text =
+        decide::media::decode_file(&bytes).map_err(|why| io::Error::other(why.to_string()))?;
+    let text = text.into_owned();
     let name = file.display().to_string();
     Ok(Input { name, text })
 }
@@ -159,22 +162,6 @@ fn read_bytes(file: &Path, streams: &mut Streams<'_>) -> io::Result<Vec<u8>> {
         return read_bounded(&mut *streams.input);
     }
     read_bounded(fs::File::open(file)?)
-}
-
-/// Decodes UTF-8, or UTF-16, which older shells of Windows write for `kubectl get … > file`.
-fn decode_text(bytes: Vec<u8>) -> io::Result<String> {
-    let decode_unit: fn([u8; 2]) -> u16 = match bytes.get(..2) {
-        Some([0xff, 0xfe]) => u16::from_le_bytes,
-        Some([0xfe, 0xff]) => u16::from_be_bytes,
-        Some(_) | None => {
-            let text = String::from_utf8(bytes);
-            return text.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error));
-        }
-    };
-    let (pairs, _) = bytes.as_chunks::<2>();
-    let text = char::decode_utf16(pairs.iter().copied().map(decode_unit));
-    let text: Result<String, _> = text.collect();
-    text.map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 /// Validates the Kubernetes objects in these texts. Does no I/O: the same texts give the same report.

@@ -5,6 +5,7 @@
 use std::{borrow::Cow, sync::Arc};
 
 use cel::{Key, Value};
+use encoding_rs::{Encoding, UTF_8};
 
 use super::media;
 
@@ -29,6 +30,9 @@ pub enum BodyError {
         /// Number of bytes from the beginning of the body that are valid UTF-8.
         valid_up_to: usize,
     },
+    /// The same for the charset that the `Content-Type` or a byte order mark names.
+    #[error("the body is not valid {0}, which its Content-Type or byte order mark declares")]
+    NotInCharset(&'static str),
     /// The body is no JSON, is nested too deeply, or has too many values.
     #[error("the body is no JSON that is read here: {0}")]
     Json(String),
@@ -56,7 +60,7 @@ fn body_format(content_type: &str) -> BodyFormat {
 }
 
 /// Parses an event's body into a CEL value, by its media type. JSON may have up to [`DEPTH`] levels and [`VALUES`]
-/// values. A form becomes a map. A text in an unknown encoding gets replacement characters: only JSON promises UTF-8.
+/// values. A form becomes a map. A malformed text gets replacement characters, unless it is JSON.
 ///
 /// # Errors
 /// The body is no JSON although its type says so, or a form with too many fields.
@@ -71,8 +75,7 @@ pub fn parse(content_type: &str, body: &[u8]) -> Result<Value, BodyError> {
             Ok(json_from_payload_field(&pairs).unwrap_or_else(|| joined(&pairs)))
         }
         BodyFormat::Text => Ok(Value::text(
-            &media::decode_text(content_type, body)
-                .unwrap_or_else(|_no_encoding| String::from_utf8_lossy(body)),
+            &media::decode_text(content_type, body).unwrap_or_else(|malformed| malformed.lossy),
         )),
     }
 }
@@ -99,7 +102,13 @@ pub fn check(content_type: &str, body: &[u8]) -> Result<(), BodyError> {
 }
 
 fn json_text<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'b, str>, BodyError> {
-    media::decode_text(content_type, body).map_err(|valid_up_to| BodyError::NotUtf8 { valid_up_to })
+    media::decode_text(content_type, body).map_err(|malformed| {
+        if malformed.charset == UTF_8 {
+            let valid_up_to = Encoding::utf8_valid_up_to(body);
+            return BodyError::NotUtf8 { valid_up_to };
+        }
+        BodyError::NotInCharset(malformed.charset.name())
+    })
 }
 
 /// Returns the JSON text that [`parse`] reads, if there is one.

@@ -116,8 +116,7 @@ impl Document {
 /// # Errors
 /// The file is no valid YAML or JSON. The error has the line.
 pub fn read(input: &Input) -> Result<Vec<Document>, Unreadable> {
-    // Editors put a byte order mark before a text, which is no part of it.
-    let text = input.text.strip_prefix('\u{feff}').unwrap_or(&input.text);
+    let text = input.text.as_str();
     let roots = if looks_like_json(text) {
         read_json(text)
     } else {

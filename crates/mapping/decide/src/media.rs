@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{Encoding, UTF_8};
 
 /// Returns the media type of a `Content-Type`, without parameters. Some senders put it in quotes, forget the
 /// semicolon before a parameter, or write a comma in its place. `None`: there is no type, or there are two
@@ -73,48 +73,29 @@ fn charset(content_type: &str) -> Option<&'static Encoding> {
     Encoding::for_label(value.get(..end.unwrap_or(value.len()))?.as_bytes())
 }
 
-/// Decodes an event's body to text. A byte order mark takes precedence over the parameter `charset`. So does a body
-/// that is valid UTF-8: many senders write UTF-8, and declare the default of their library.
-///
-/// # Errors
-/// The body is no UTF-8, and nothing names its encoding. The error is the number of valid UTF-8 bytes at its start.
-pub(super) fn decode_text<'b>(content_type: &str, body: &'b [u8]) -> Result<Cow<'b, str>, usize> {
-    let bom = Encoding::for_bom(body);
-    let (bom_bytes, content) = body
-        .split_at_checked(bom.map_or(0, |(_, length)| length))
-        .unwrap_or_default();
-    let declared = charset(content_type);
-    let utf16 = bom.map(|(encoding, _)| encoding).or_else(|| {
-        let declares_utf16 =
-            declared.is_some_and(|charset| charset == UTF_16LE || charset == UTF_16BE);
-        detect_utf16(content).or_else(|| declared.filter(|_| declares_utf16))
-    });
-    if let Some(utf16) = utf16.filter(|encoding| *encoding != UTF_8) {
-        return Ok(utf16.decode_without_bom_handling(content).0);
-    }
-    match std::str::from_utf8(content) {
-        Ok(text) => Ok(Cow::Borrowed(text)),
-        Err(error) => {
-            match declared.filter(|encoding| *encoding != UTF_8 && bom_bytes.is_empty()) {
-                Some(declared) => Ok(declared.decode_without_bom_handling(content).0),
-                None => Err(bom_bytes.len() + error.valid_up_to()),
-            }
-        }
+/// Error: bytes are no text in their charset.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("it is not valid {}", charset.name())]
+pub struct Malformed<'b> {
+    pub(crate) charset: &'static Encoding,
+    /// The text, with U+FFFD for each malformed sequence.
+    pub lossy: Cow<'b, str>,
+}
+
+/// Decodes an event's body by its byte order mark, or else by the parameter `charset`, or else as UTF-8.
+pub(super) fn decode_text<'b>(
+    content_type: &str,
+    body: &'b [u8],
+) -> Result<Cow<'b, str>, Malformed<'b>> {
+    match charset(content_type).unwrap_or(UTF_8).decode(body) {
+        (text, _, false) => Ok(text),
+        (lossy, charset, true) => Err(Malformed { charset, lossy }),
     }
 }
 
-/// Detects UTF-16 without a byte order mark. JSON and nearly every other text begin with an ASCII character, so one
-/// of the first two bytes is 0 (RFC 4627, section 3). Texts in UTF-8 don't begin like that.
-fn detect_utf16(body: &[u8]) -> Option<&'static Encoding> {
-    let zeros = body
-        .first_chunk::<2>()
-        .map(|start| start.map(|byte| byte == 0));
-    let has_even_length = body.len().is_multiple_of(2);
-    match zeros.filter(|_| has_even_length) {
-        Some([true, false]) => Some(UTF_16BE),
-        Some([false, true]) => Some(UTF_16LE),
-        _ => None,
-    }
+/// Decodes a file as UTF-8, or by its byte order mark: the `>` of Windows PowerShell writes UTF-16.
+pub fn decode_file(bytes: &[u8]) -> Result<Cow<'_, str>, Malformed<'_>> {
+    decode_text("", bytes)
 }
 
 #[cfg(test)]
@@ -156,16 +137,18 @@ mod tests {
         for (content_type, body) in [
             ("", read.as_bytes().to_vec()),
             ("", [b"\xef\xbb\xbf", read.as_bytes()].concat()),
-            // Declared wrongly, as by a library's default.
-            ("text/plain; charset=ISO-8859-1", read.as_bytes().to_vec()),
+            (
+                "a/b; charset=latin1",
+                [b"\xef\xbb\xbf", read.as_bytes()].concat(),
+            ),
             ("", utf16(b"\xff\xfe", u16::to_le_bytes)),
             ("", utf16(b"\xfe\xff", u16::to_be_bytes)),
-            ("", utf16(b"", u16::to_le_bytes)),
-            ("x/y; charset=utf-16", utf16(b"", u16::to_be_bytes)),
+            ("x/y; charset=utf-16", utf16(b"", u16::to_le_bytes)),
+            ("x/y; charset=utf-16be", utf16(b"", u16::to_be_bytes)),
         ] {
             assert_eq!(
-                decode_text(content_type, &body).as_deref(),
-                Ok(read),
+                decode_text(content_type, &body).unwrap(),
+                read,
                 "{content_type} {body:?}"
             );
         }
@@ -177,22 +160,38 @@ mod tests {
         ] {
             let content_type = format!("application/json; charset={charset}");
             assert_eq!(
-                decode_text(&content_type, body).as_deref(),
-                Ok("\"\u{fc}\""),
+                decode_text(&content_type, body).unwrap(),
+                "\"\u{fc}\"",
                 "{charset}"
             );
         }
     }
 
     #[test]
-    fn default_charset_is_utf8() {
-        assert_eq!(decode_text("application/json", b"\"\xfc\""), Err(1));
-        assert_eq!(decode_text("a/b; charset=utf-8", b"\"\xfc\""), Err(1));
-        assert_eq!(decode_text("a/b; charset=klingon", b"\"\xfc\""), Err(1));
-        assert_eq!(
-            decode_text("a/b; charset=latin1", b"\xef\xbb\xbfa\xfc"),
-            Err(4)
-        );
-        assert_eq!(decode_text("", b"").as_deref(), Ok(""));
+    fn no_charset_is_guessed() {
+        let misdeclared = decode_text("a/b; charset=latin1", "\u{fc}".as_bytes());
+        assert_eq!(misdeclared.unwrap(), "\u{c3}\u{bc}");
+        assert_eq!(decode_text("a/b", b"[\0]\0").unwrap(), "[\0]\0");
+        assert_eq!(decode_text("", b"").unwrap(), "");
+        assert!(matches!(
+            decode_text("a/b", "\u{fc}".as_bytes()),
+            Ok(Cow::Borrowed(_))
+        ));
+    }
+
+    #[test]
+    fn malformed_text_is_refused() {
+        for (content_type, body, charset) in [
+            ("application/json", &b"\"\xfc\""[..], "UTF-8"),
+            ("a/b; charset=utf-8", b"\"\xfc\"", "UTF-8"),
+            ("a/b; charset=klingon", b"\"\xfc\"", "UTF-8"),
+            ("a/b; charset=latin1", b"\xef\xbb\xbfa\xfc", "UTF-8"),
+            ("a/b", b"\xff\xfea\0b", "UTF-16LE"),
+            ("a/b; charset=shift_jis", b"a\x81", "Shift_JIS"),
+        ] {
+            let malformed = decode_text(content_type, body).unwrap_err();
+            assert_eq!(malformed.charset.name(), charset, "{content_type}");
+            assert!(malformed.lossy.contains('\u{fffd}'));
+        }
     }
 }

@@ -392,8 +392,6 @@ fn files_as_people_have_them() {
     let json = serde_json::to_string_pretty(&value).unwrap();
     for text in [
         list.replace('\n', "\r\n"),
-        format!("\u{feff}{list}"),
-        format!("\u{feff}{json}"),
         format!("---\n{list}---\n# nothing\n---\n"),
         json.replace("  ", "\t").replace('\n', "\r\n"),
     ] {

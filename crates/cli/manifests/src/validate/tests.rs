@@ -431,9 +431,17 @@ fn the_subcommand_reads_files_and_standard_input() {
     // As older shells of Windows write it.
     let wide = format!("\u{feff}{VALID}");
     let wide: Vec<u8> = wide.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let path = folder.path().join("wide.yaml");
-    fs::write(&path, wide).unwrap();
-    assert_eq!(run(vec![path], "").0, Exit::Success);
+    let marked = format!("\u{feff}{VALID}").into_bytes();
+    let malformed = [VALID.as_bytes(), b"# \xfc"].concat();
+    for (bytes, exit) in [
+        (wide, Exit::Success),
+        (marked, Exit::Success),
+        (malformed, Exit::Usage),
+    ] {
+        let path = folder.path().join("encoded.yaml");
+        fs::write(&path, bytes).unwrap();
+        assert_eq!(run(vec![path], "").0, exit);
+    }
     let (exit, out) = run(vec![folder.path().join("none.yaml"), good], "");
     assert_eq!(exit, Exit::Usage);
     assert!(out.contains("none.yaml"), "{out}");

@@ -56,8 +56,10 @@ enum Error {
 impl ObjectSource {
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
-        let text = String::from_utf8(super::read_file(path)?)
-            .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+        let bytes = super::read_file(path)?;
+        let text = decide::media::decode_file(&bytes)
+            .map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?
+            .into_owned();
         let documents = documents::read(&Input { name, text }).map_err(Failure::usage)?;
         let objects = documents.into_iter().map(|document| document.object);
         Ok(Self::File(objects.collect()))

@@ -130,19 +130,16 @@ pub(super) fn sample(
 
 /// Returns the copies of the events in an export of a history. `None`: the data is a body.
 fn read_export(data: &[u8]) -> Result<Option<Vec<PackedEvent>>, String> {
-    let Ok(text) = str::from_utf8(data) else {
-        // The `>` of Windows PowerShell writes UTF-16, which begins with two bytes that aren't UTF-8, and has a zero
-        // beside each character of ASCII.
-        let readable = String::from_utf8_lossy(data).replace(['\0', '\u{fffd}'], "");
-        return match KeptRequest::parse_lines(&readable) {
-            Some(_) => Err(
-                "it has events of a history, but not in UTF-8: convert it, as with iconv"
-                    .to_owned(),
-            ),
-            None => Ok(None),
-        };
+    let text = match decide::media::decode_file(data) {
+        Ok(text) => text,
+        Err(malformed) if KeptRequest::parse_lines(&malformed.lossy).is_some() => {
+            return Err(format!(
+                "it has events of a history, but {malformed}: convert it to UTF-8, as with iconv"
+            ));
+        }
+        Err(_) => return Ok(None),
     };
-    let Some(requests) = KeptRequest::parse_lines(text).transpose()? else {
+    let Some(requests) = KeptRequest::parse_lines(&text).transpose()? else {
         return Ok(None);
     };
     let mut copies = Vec::new();
@@ -200,19 +197,20 @@ mod tests {
             let bodies = Vec::from_iter(copies.iter().map(|it| &it.body));
             assert_eq!(bodies, ["1", "2"], "{text}");
         }
+        let marked = format!("\u{feff}{older}");
+        let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        assert_eq!(read_export(&utf16).unwrap().unwrap()[0].body, "1");
     }
 
     #[test]
     fn a_damaged_export_is_refused() {
         let line = line(1);
-        let with_mark = format!("\u{feff}{line}");
-        let utf16 = Vec::from_iter(with_mark.encode_utf16().flat_map(u16::to_le_bytes));
         for (data, complaint) in [
             (format!("note: a remark\n{line}").into_bytes(), "at line 1"),
             (format!("{line}\nnote: a remark").into_bytes(), "at line 2"),
             (format!("{{}}\n{line}").into_bytes(), "item 1 is no event"),
             (line.trim_end_matches('}').into(), "at line 1"),
-            (utf16, "not in UTF-8"),
+            ([line.as_bytes(), b"\xfc"].concat(), "not valid UTF-8"),
         ] {
             let why = read_export(&data).unwrap_err();
             assert!(why.contains(complaint), "{why}");

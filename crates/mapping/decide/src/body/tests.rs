@@ -86,6 +86,18 @@ fn lenient_json_is_read() {
 }
 
 #[test]
+fn json_that_is_malformed_in_its_charset_is_refused() {
+    let refusal = |content_type, body: &[u8]| check(content_type, body).unwrap_err().to_string();
+    let undeclared = refusal("application/json", b"[\"\xfc\"]");
+    assert!(
+        undeclared.contains("not UTF-8 from byte 2 on"),
+        "{undeclared}"
+    );
+    let declared = refusal("application/json; charset=utf-16", b"[\0]");
+    assert!(declared.contains("not valid UTF-16LE"), "{declared}");
+}
+
+#[test]
 fn wrapped_form_is_its_object() {
     let form = "application/x-www-form-urlencoded; charset=utf-8";
     assert_eq!(

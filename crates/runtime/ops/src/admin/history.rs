@@ -178,7 +178,7 @@ impl KeptRequest {
         }
         let is_event = |value: &Value| fields.iter().all(|field| value.get(field).is_some());
         // `jq` may have indented the objects, or made a list of them.
-        let stream = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
+        let stream = serde_json::Deserializer::from_str(text);
         let mut values = Vec::new();
         for value in stream.into_iter() {
             match value {

@@ -9,7 +9,7 @@ use serde_json::{Value, value::RawValue};
 use crate::{
     objects::kind,
     validate::{
-        Document, Input, decode_text, documents,
+        Document, Input, documents,
         kept::{self, KeptSample},
     },
     verify::{self, CapturedRequest},
@@ -32,7 +32,7 @@ impl Sample {
     /// a `kind`, and otherwise as captured requests or payloads.
     pub(super) fn read(bytes: &[u8]) -> Result<Self, String> {
         // A captured request may have a compressed body.
-        let Ok(text) = decode_text(bytes.to_vec()) else {
+        let Ok(text) = decide::media::decode_file(bytes) else {
             return Ok(Self::Requests(vec![capture(bytes)?]));
         };
         if let Some(events) = kept::read(&text) {
@@ -40,9 +40,9 @@ impl Sample {
         }
         let file = Input {
             name: String::new(),
-            text,
+            text: text.into_owned(),
         };
-        let text = file.text.trim_start_matches('\u{feff}').trim_start();
+        let text = file.text.trim_start();
         let is_object = |it: &Document| {
             ["apiVersion", "kind"]
                 .iter()
