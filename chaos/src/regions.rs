@@ -184,7 +184,7 @@ impl Regions {
 
     /// Creates a region's namespace, Secret, Destination and Ingestor. Only the Destination's URL differs.
     async fn apply(&mut self, index: usize, copies: u32) -> Result<()> {
-        let objects = self.objects(index).await?;
+        let objects = self.objects(index)?;
         objects.create_namespace().await?;
         create_secret(&objects).await?;
         let destination = self.receiver(index)?.destination(DESTINATION);
@@ -201,9 +201,9 @@ impl Regions {
         .await
     }
 
-    pub async fn objects(&mut self, index: usize) -> Result<Objects> {
+    pub fn objects(&mut self, index: usize) -> Result<Objects> {
         let kubeconfig = self.region(index)?.node.kubeconfig();
-        let client = from_kubeconfig(&kubeconfig).await;
+        let client = from_kubeconfig(&kubeconfig);
         let (client, _) = client.attempt("log in to a region")?;
         Ok(Objects::new(client, LOAD))
     }
@@ -264,7 +264,7 @@ impl Regions {
             let mut found = ObservationCounts::default();
             for index in [HOME, OTHER] {
                 if self.region(index)?.node.should_run() {
-                    let objects = self.objects(index).await?;
+                    let objects = self.objects(index)?;
                     for (number, count) in count_observations(&objects, &[]).await?.by_number {
                         *found.by_number.entry(number).or_default() += count;
                     }

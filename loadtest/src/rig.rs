@@ -131,7 +131,7 @@ impl Bench {
         node.start()?;
         node.ready().await?;
         let started_in = start.elapsed();
-        let client = from_kubeconfig(&node.kubeconfig()).await;
+        let client = from_kubeconfig(&node.kubeconfig());
         let load = Objects::new(client.attempt("log in")?.0, LOAD);
         load.create_namespace().await?;
         create_secret(&load).await?;

@@ -1,5 +1,7 @@
 //! Tests that commands find their cluster as `kubectl` does: by files, contexts and proxies.
 
+use std::process::Command;
+
 use base64::prelude::*;
 use serde_json::{Value, json};
 use tokio::{
@@ -59,16 +61,14 @@ async fn files_are_merged_and_a_context_is_chosen() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_edited_cluster_is_read_and_still_verified() {
+async fn a_server_is_verified_by_the_kubeconfigs_authority() {
     let (cluster, files) = (Cluster::new().await, Files::new());
     let mut config = kubeconfig_of(&cluster);
     let original = config["clusters"][0]["cluster"].take();
-    let server = original["server"].as_str().unwrap().replace("https://", "");
     let mut with = async |authority: &[u8], is_insecure: bool| {
-        let mut data = BASE64_STANDARD.encode([b"\xef\xbb\xbf", authority].concat());
-        data.insert(76, '\n');
+        let data = BASE64_STANDARD.encode(authority);
         config["clusters"][0]["cluster"] = json!({
-            "server": server, "tls-server-name": "",
+            "server": original["server"],
             "certificate-authority-data": data, "insecure-skip-tls-verify": is_insecure,
         });
         let path = files.write("config", config.to_string());
@@ -83,6 +83,19 @@ async fn an_edited_cluster_is_read_and_still_verified() {
     let refused = with(other.as_bytes(), false).await;
     refused.fails(1, "name it in the kubeconfig's certificate-authority");
     with(other.as_bytes(), true).await.quiet();
+}
+
+/// Proxies come from the variables of the process.
+async fn run_as_process(environment: [(&str, &str); 3]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_zen-fabric"));
+    command.args(COUNT.split(' ')).env_clear().envs(environment);
+    let output = tokio::task::spawn_blocking(move || command.output());
+    let output = output.await.unwrap().unwrap();
+    Output {
+        code: output.status.code().unwrap(),
+        out: String::from_utf8(output.stdout).unwrap(),
+        err: String::from_utf8(output.stderr).unwrap(),
+    }
 }
 
 /// Starts a proxy that connects each tunnel to `server`. Returns its URL, and the first line of each request.
@@ -106,16 +119,22 @@ async fn proxy_to(server: String) -> (String, mpsc::Receiver<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn proxies_are_used_as_by_kubectl() {
+async fn proxies_are_used_except_for_loopback() {
     let (cluster, files) = (Cluster::new().await, Files::new());
     let mut config = kubeconfig_of(&cluster);
     let server = config["clusters"][0]["cluster"]["server"].as_str().unwrap();
     let address = server.trim_start_matches("https://").to_owned();
     let (proxy, mut requests) = proxy_to(address.clone()).await;
-    let with = async |config: &Value, proxy: &str| {
+    let with_exceptions = async |config: &Value, proxy: &str, exceptions: &str| {
         let path = files.write("config", config.to_string());
-        run(COUNT, &[("KUBECONFIG", &path), ("HTTPS_PROXY", proxy)]).await
+        run_as_process([
+            ("KUBECONFIG", &path),
+            ("HTTPS_PROXY", proxy),
+            ("NO_PROXY", exceptions),
+        ])
+        .await
     };
+    let with = async |config: &Value, proxy: &str| with_exceptions(config, proxy, "a.test").await;
 
     with(&config, &proxy).await.quiet();
     assert!(requests.is_empty(), "loopback needs no proxy");
@@ -128,6 +147,11 @@ async fn proxies_are_used_as_by_kubectl() {
         request.starts_with(&format!("CONNECT {address} ")),
         "{request}"
     );
+
+    with_exceptions(&own, "", "127.0.0.0/8").await.quiet();
+    assert!(requests.is_empty(), "NO_PROXY is compared with the server");
+    let malformed = with_exceptions(&own, "", "a.test,").await;
+    malformed.fails(1, "cannot read NO_PROXY");
 
     // Only the proxy knows this name.
     config["clusters"][0]["cluster"]["server"] = "https://api.invalid:6443".into();

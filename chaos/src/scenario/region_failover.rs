@@ -211,7 +211,7 @@ async fn check_events_reach(regions: &mut Regions, index: usize) -> Result<()> {
 }
 
 async fn change_spec(regions: &mut Regions, index: usize, spec: Value) -> Result<()> {
-    let (objects, patch) = (regions.objects(index).await?, json!({ "spec": spec }));
+    let (objects, patch) = (regions.objects(index)?, json!({ "spec": spec }));
     objects.merge(INGESTORS, INGESTOR, &patch).await.map(drop)
 }
 
@@ -228,7 +228,7 @@ async fn until_condition(
     name: &str,
     status: &str,
 ) -> Result<()> {
-    let objects = regions.objects(index).await?;
+    let objects = regions.objects(index)?;
     let what = format!("the Ingestor of region {index} has {name}={status}");
     eventually(&what, NOTICED_WITHIN, async || {
         let ingestor = objects.get(INGESTORS, INGESTOR).await?.unwrap_or_default();

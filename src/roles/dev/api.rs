@@ -57,7 +57,7 @@ impl ApiServer {
         sample::install_crds(&client).await?;
         // Tools such as kind add their cluster to the file that `KUBECONFIG` names, which may be this one.
         let selection = Selection::of_list(&kubeconfig, None).with_fixed_context()?;
-        let (_, url) = selection.connect(&[])?;
+        let (_, url) = selection.connect()?;
         Ok(Self {
             client,
             url,
@@ -73,7 +73,7 @@ impl ApiServer {
     ) -> Result<Self, Error> {
         let selection = Selection::of_list(&kubeconfig, settings.context.clone());
         let selection = selection.with_fixed_context()?;
-        let (client, url) = selection.connect(&config::environment())?;
+        let (client, url) = selection.connect()?;
         trial::require_fit(&client).await.map_err(|obstacle| {
             Box::new(trial::Error {
                 context: selection.context.clone().unwrap_or_default(),

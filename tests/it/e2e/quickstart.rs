@@ -65,7 +65,7 @@ async fn proxy_of_the_environment_stops_nothing() {
         command
             .arg("--replicas=3")
             .env("HTTPS_PROXY", url)
-            .env("NO_PROXY", ",a.test,")
+            .env("NO_PROXY", "a.test")
     })
     .await;
     assert_eq!(dev.push("one", PUSH).await.status, StatusCode::ACCEPTED);

@@ -81,7 +81,7 @@ impl ClusterFlags {
     /// Also returns the API server's URL.
     pub fn connect_with_url(&self, environment: &Environment) -> Result<(Client, String), Error> {
         let (client, found) = match self.access(environment).ok_or(Error::NoKubeconfig)? {
-            ClusterAccess::Kubeconfig(selection) => selection.connect(environment)?,
+            ClusterAccess::Kubeconfig(selection) => selection.connect()?,
             ClusterAccess::Pod => client::in_cluster()?,
         };
         match self.trial_server.clone() {

@@ -85,9 +85,9 @@ pub(super) fn connect_other(
             files: vec![path.clone()],
             context,
         }
-        .connect(environment)?,
+        .connect()?,
         (None, Some(ClusterAccess::Kubeconfig(own))) if context.is_some() => {
-            Selection { context, ..own }.connect(environment)?
+            Selection { context, ..own }.connect()?
         }
         (None, _) => return Err(Error::Unnamed.into()),
     };

@@ -77,7 +77,7 @@ impl GatewayFlags {
             && !self.all_gateways
             && !has_local
             && let Some(ClusterAccess::Kubeconfig(selection)) = self.cluster.access(environment)
-            && let Ok((client, _)) = selection.connect(environment)
+            && let Ok((client, _)) = selection.connect()
             && client.default_namespace() != "default"
         {
             flags.namespace = Some(client.default_namespace().to_owned());

@@ -153,7 +153,7 @@ impl NamespaceFlags {
         let ClusterAccess::Kubeconfig(chosen) = self.cluster.access(environment)? else {
             return None;
         };
-        let server = |selection: &Selection| Some(selection.connect(environment).ok()?.1);
+        let server = |selection: &Selection| Some(selection.connect().ok()?.1);
         let is_chosen = |dir: &PathBuf| {
             let own = Selection {
                 files: vec![dir.join(DEV_KUBECONFIG)],

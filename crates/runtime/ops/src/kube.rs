@@ -12,11 +12,8 @@ pub mod fence;
 pub mod kubeconfig;
 pub mod lines;
 mod login;
-mod proxy;
 pub mod sessions;
-mod transport;
 pub mod trouble;
-mod values;
 pub mod waits;
 
 /// Name under which the API server records which fields this program has written (`fieldManager`).

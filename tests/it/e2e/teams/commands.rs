@@ -29,7 +29,7 @@ pub(super) fn audit(world: &World, gateway: usize, route: &str) -> Vec<Value> {
 
 /// Sends 200 unknown secrets a second, or as many as the machine manages, for `rounds` tenths of a second.
 async fn flood(world: &World, rounds: usize) {
-    let user = world.caller("token-events").await;
+    let user = world.caller("token-events");
     let mut ticks = tokio::time::interval(Duration::from_millis(100));
     for _ in 0..rounds {
         ticks.tick().await;

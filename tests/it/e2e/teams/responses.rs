@@ -204,7 +204,7 @@ pub(super) async fn the_level_payloads_sees_them(world: &World) {
 }
 
 pub(super) async fn no_object_or_log_has_them(world: &World, core: &Process) {
-    let viewer = world.caller(VIEWER).await;
+    let viewer = world.caller(VIEWER);
     for (path, part) in [
         (
             "/apis/zen.watcher.io/v1/ingestors",
@@ -228,7 +228,7 @@ pub(super) async fn no_object_or_log_has_them(world: &World, core: &Process) {
 
 pub(super) async fn no_route_has_them(world: &World) {
     let (event, letter) = rejected_event(world).await;
-    let viewer = world.caller(VIEWER).await;
+    let viewer = world.caller(VIEWER);
     let secret = viewer.session("shop", "events").await;
     let ask = async |line: &str, body: Value| {
         let line = line.replace(' ', " shop/").replace("LETTER", &letter);

@@ -67,7 +67,7 @@ pub(super) async fn each_needs_its_level(world: &World) {
     let letter = world.dead_letter("shop").await;
     for login in LOGINS {
         for (level, name) in LEVELS.into_iter().enumerate() {
-            let user = world.caller(&format!("{login}-{name}")).await;
+            let user = world.caller(&format!("{login}-{name}"));
             let secret = user.session("shop", name).await;
             for route in all_routes("shop", &letter) {
                 let what = format!("{} by {}", route.line, user.name);
@@ -87,13 +87,9 @@ pub(super) async fn each_needs_its_level(world: &World) {
 }
 
 pub(super) async fn each_needs_a_session_of_its_namespace(world: &World) {
-    let banker = world.caller("banker").await;
+    let banker = world.caller("banker");
     let of_bank = banker.session("bank", "resend").await;
-    let of_shop = world
-        .caller("token-resend")
-        .await
-        .session("shop", "resend")
-        .await;
+    let of_shop = world.caller("token-resend").session("shop", "resend").await;
     // Whoever may list sessions learns their names.
     let name = ops::kube::sessions::name_of(of_shop.as_bytes());
     for route in all_routes("shop", &world.dead_letter("shop").await) {
@@ -105,7 +101,7 @@ pub(super) async fn each_needs_a_session_of_its_namespace(world: &World) {
 }
 
 pub(super) async fn only_the_path_selects(world: &World) {
-    let user = world.caller("token-resend").await;
+    let user = world.caller("token-resend");
     let secret = user.session("shop", "resend").await;
     let ask = async |line: &str, body: Value| user.ask(line, &secret, &body).await;
 
@@ -156,7 +152,7 @@ pub(super) async fn only_the_path_selects(world: &World) {
 pub(super) async fn search_reveals_no_payload(world: &World) {
     // The route is the same at each level, because it isn't audited.
     for level in ["events", "resend"] {
-        let user = world.caller(&format!("token-{level}")).await;
+        let user = world.caller(&format!("token-{level}"));
         let secret = user.session("shop", level).await;
         let search = async |body: Value| {
             user.ask("POST shop/ingestors/hook/search", &secret, &body)
@@ -180,7 +176,7 @@ pub(super) async fn search_reveals_no_payload(world: &World) {
 }
 
 pub(super) async fn no_other_port_or_route_is_open(world: &World) {
-    let user = world.caller("token-resend").await;
+    let user = world.caller("token-resend");
     let secret = user.session("shop", "resend").await;
     let ask = async |port: &str, path: &str| {
         let line = format!("GET /api/v1/namespaces/zen-system/pods/{port}/proxy{path}");
@@ -217,7 +213,7 @@ pub(super) async fn no_other_port_or_route_is_open(world: &World) {
 /// No controller empties the namespace, so its Ingestor, its RoleBinding and its session outlive it. That is what
 /// happens when somebody removes a namespace's finalizer.
 pub(super) async fn a_new_namespace_inherits_nothing(world: &World) {
-    let (user, letter) = (world.caller("banker").await, world.dead_letter("lab").await);
+    let (user, letter) = (world.caller("banker"), world.dead_letter("lab").await);
     let unused = user.create_session("lab", json!({})).await.unwrap();
     world.kubectl("delete namespace lab --wait=false");
     world.cluster.finalize_namespace("lab").await.unwrap();

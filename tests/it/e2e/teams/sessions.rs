@@ -50,17 +50,13 @@ pub(super) async fn the_policy_checks_user_and_level(world: &World) {
         ("token-resend", "shop", finalizer, "no finalizers"),
         ("token-resend", "bank", json!({}), "cannot create"),
     ] {
-        let created = world
-            .caller(user)
-            .await
-            .create_session(namespace, patch)
-            .await;
+        let created = world.caller(user).create_session(namespace, patch).await;
         assert_contains(&created.unwrap_err(), refusal);
     }
 }
 
 pub(super) async fn end_when_deleted_or_old(world: &World) {
-    let user = world.caller("token-events").await;
+    let user = world.caller("token-events");
     let deleted = user.session("shop", "events").await;
     world.kubectl(&format!(
         "-n shop delete eventsession {}",
@@ -105,7 +101,7 @@ pub(super) async fn end_when_deleted_or_old(world: &World) {
 }
 
 pub(super) async fn never_work_if_unchecked(world: &World) {
-    let user = world.caller("token-payloads").await;
+    let user = world.caller("token-payloads");
     let unchecked = async || {
         let patch = json!({ "spec": { "user": "somebody-else", "level": "resend" } });
         let create = async || user.create_session("shop", patch.clone()).await.ok();

@@ -10,7 +10,7 @@ const LIST: &str = "history list -n shop --ingestor hook -o json";
 const PORT: &str = "/api/v1/namespaces/zen-system/pods/https:zen-fabric-gateway-0:8087/proxy";
 
 pub(super) async fn journals_need_a_session_and_show_no_counts(world: &World) {
-    let caller = world.caller("token-events").await;
+    let caller = world.caller("token-events");
     let secret = caller.session("shop", "events").await;
     let get = async |path: &str, secret: &str| {
         let line = format!("GET {PORT}/journals{path}");

@@ -93,10 +93,7 @@ async fn others_see_and_change_nothing(world: &World, event: &Value) {
         .await
         .fails(1, "found no event");
 
-    let (banker, reader) = (
-        world.caller("banker").await,
-        world.caller("token-events").await,
-    );
+    let (banker, reader) = (world.caller("banker"), world.caller("token-events"));
     let (of_lab, of_shop) = (
         banker.session("lab", "resend").await,
         reader.session("shop", "events").await,

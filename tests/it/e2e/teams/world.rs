@@ -178,11 +178,7 @@ impl World {
             })
             .await;
         }
-        world
-            .caller("token-resend")
-            .await
-            .session("shop", "resend")
-            .await;
+        world.caller("token-resend").session("shop", "resend").await;
         world
     }
 
@@ -360,8 +356,8 @@ impl World {
         .await;
     }
 
-    pub(super) async fn caller(&self, user: &str) -> Caller {
-        let (client, _) = from_kubeconfig(&self.kubeconfig(user)).await.unwrap();
+    pub(super) fn caller(&self, user: &str) -> Caller {
+        let (client, _) = from_kubeconfig(&self.kubeconfig(user)).unwrap();
         let name = match user.starts_with("account") {
             true => format!("system:serviceaccount:shop:{user}"),
             false => user.to_owned(),

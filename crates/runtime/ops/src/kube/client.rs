@@ -43,8 +43,15 @@ pub enum Error {
         "the kubeconfig now names the server {found}, and `zen-fabric dev` has begun on {required}: restore the kubeconfig, or start `dev` again"
     )]
     OtherServer { found: String, required: String },
-    #[error("{0} is no URL of a proxy: write http://HOST:PORT, or the same with https or socks5")]
-    Proxy(&'static str),
+    /// It doesn't quote the URL, which may have a password.
+    #[error(
+        "proxy-url or HTTPS_PROXY is no URL of a proxy: write http://HOST:PORT, or the same with https or socks5"
+    )]
+    Proxy,
+    #[error(
+        "cannot read NO_PROXY ({0}): list hosts, addresses and networks, with one comma between two and none at either end"
+    )]
+    NoProxy(kube::config::NoProxyError),
     /// No kubeconfig was named, and the process runs in no Pod.
     #[error(
         "no kubeconfig was named (--kubeconfig), and this process runs in no Pod with a service account"
@@ -67,9 +74,8 @@ fn reason(error: &kube::Error) -> String {
 }
 
 /// Returns a client for the cluster that a kubeconfig's current context names, and that cluster's address.
-#[expect(clippy::unused_async, reason = "released as async")]
-pub async fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
-    from_context(path, None)
+pub fn from_kubeconfig(path: &Path) -> Result<(Client, String), Error> {
+    Selection::of_list(path, None).connect()
 }
 
 /// Returns a client for the cluster that the settings of a process name, and that cluster's address.
@@ -77,25 +83,10 @@ pub fn for_settings(api: &config::ApiServer) -> Result<(Client, String), Error> 
     let Some(path) = &api.kubeconfig else {
         return in_cluster();
     };
-    let (client, found) = from_context(path, api.context.clone())?;
+    let (client, found) = Selection::of_list(path, api.context.clone()).connect()?;
     match api.required_server.clone() {
         Some(required) if required != found => Err(Error::OtherServer { found, required }),
         Some(_) | None => Ok((client, found)),
-    }
-}
-
-/// Connects by a context of the kubeconfigs in `list`. Proxies are no settings: they come from the variables of the
-/// process.
-fn from_context(list: &Path, context: Option<String>) -> Result<(Client, String), Error> {
-    Selection::of_list(list, context).connect(&config::environment())
-}
-
-/// Returns a client for the cluster that `kubeconfig` names, or else for the one in which this process runs. Also
-/// returns that cluster's address.
-pub async fn for_cluster(kubeconfig: Option<&Path>) -> Result<(Client, String), Error> {
-    match kubeconfig {
-        Some(path) => from_kubeconfig(path).await,
-        None => in_cluster(),
     }
 }
 

@@ -2,19 +2,18 @@
 
 use std::{
     env,
+    net::IpAddr,
     path::{Path, PathBuf},
 };
 
 use http::Uri;
 use kube::{
     Client, Config,
-    config::{Cluster, Context, ExecAuthCluster, Kubeconfig, KubeconfigError},
+    config::{Context, Kubeconfig, KubeconfigError},
 };
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde::de::Error as _;
-use tower::BoxError;
 
-use super::{client::Error, login, proxy, values};
+use super::{client::Error, login};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Selection {
@@ -46,36 +45,44 @@ impl Selection {
         Ok(self)
     }
 
-    /// Returns a client for the cluster, and that cluster's address. `environment` may name a proxy.
-    pub fn connect(&self, environment: &[(String, String)]) -> Result<(Client, String), Error> {
-        let kubeconfig = self.read()?;
-        let context = self.context_in(&kubeconfig)?;
+    /// Returns a client for the cluster, and that cluster's address. The crate kube takes `HTTPS_PROXY` and `NO_PROXY`
+    /// from the variables of the process.
+    pub fn connect(&self) -> Result<(Client, String), Error> {
+        let config = self.load()?;
+        let server = config.cluster_url.to_string();
+        match login::client(config) {
+            Ok(client) => Ok((client, server)),
+            Err(why) => Err(Error::Build {
+                server,
+                source: Box::new(kube::Error::Service(why)),
+            }),
+        }
+    }
+
+    fn load(&self) -> Result<Config, Error> {
+        let mut kubeconfig = self.read()?;
+        kubeconfig.current_context = self.context.clone().or(kubeconfig.current_context);
+        let name = self.context_in(&kubeconfig)?.cluster.clone();
+        let cluster = kubeconfig.clusters.iter().find(|it| it.name == name);
+        let own_proxy = cluster.and_then(|it| it.cluster.as_ref()?.proxy_url.as_ref());
+        let has_own_proxy = own_proxy.is_some_and(|url| !url.is_empty());
         let invalid = |source| unreadable(Path::new(&self.names()), source);
-        let named = kubeconfig
-            .clusters
-            .iter()
-            .find(|it| it.name == context.cluster);
-        let cluster = named.and_then(|it| it.cluster.as_ref());
-        let cluster = cluster.ok_or_else(|| {
-            invalid(KubeconfigError::LoadClusterOfContext(
-                context.cluster.clone(),
-            ))
+        let mut config = Config::try_from(kubeconfig).map_err(|error| match error {
+            KubeconfigError::ParseNoProxy(why) => Error::NoProxy(why),
+            KubeconfigError::ParseProxyUrl(_) => Error::Proxy,
+            other => invalid(other),
         })?;
-        let url = values::server(cluster.server.as_deref()).ok_or_else(|| {
-            let name = &context.cluster;
+        if !is_server(&config.cluster_url) {
             let why = format!("the cluster {name} needs a server such as https://HOST:6443");
-            invalid(parse_error(&why))
-        })?;
-        let proxy_url = values::text(cluster.proxy_url.as_deref());
-        let proxy = proxy::choose(&url, proxy_url, environment).map_err(Error::Proxy)?;
-        let server = url.to_string();
-        let unusable = |why| Error::Build {
-            server: server.clone(),
-            source: Box::new(kube::Error::Service(why)),
-        };
-        let mut config = client_config(url, &kubeconfig, context, cluster).map_err(unusable)?;
-        config.proxy_url = proxy;
-        Ok((login::client(config).map_err(unusable)?, server))
+            return Err(invalid(parse_error(&why)));
+        }
+        if is_loopback(&config.cluster_url) && !has_own_proxy {
+            config.proxy_url = None;
+        }
+        if config.default_namespace.is_empty() {
+            "default".clone_into(&mut config.default_namespace);
+        }
+        Ok(config)
     }
 
     /// Returns the files as the variable `KUBECONFIG` lists them.
@@ -102,10 +109,7 @@ impl Selection {
     }
 
     fn context_in<'k>(&self, kubeconfig: &'k Kubeconfig) -> Result<&'k Context, Error> {
-        let name = self
-            .context
-            .as_ref()
-            .or(kubeconfig.current_context.as_ref());
+        let name = kubeconfig.current_context.as_ref();
         let named = kubeconfig.contexts.iter().find(|it| Some(&it.name) == name);
         named.and_then(|it| it.context.as_ref()).ok_or_else(|| {
             let known: Vec<_> = kubeconfig.contexts.iter().map(|it| &it.name).collect();
@@ -121,45 +125,19 @@ impl Selection {
     }
 }
 
-/// Returns the configuration of a context, without a proxy. `Config::from_custom_kubeconfig` can't be used: it reads
-/// `NO_PROXY`, and fails on what other tools accept there, such as a comma at the end.
-fn client_config(
-    server: Uri,
-    kubeconfig: &Kubeconfig,
-    context: &Context,
-    cluster: &Cluster,
-) -> Result<Config, BoxError> {
-    let mut config = Config::new(server);
-    if let Some(namespace) = values::text(context.namespace.as_deref()) {
-        namespace.clone_into(&mut config.default_namespace);
-    }
-    config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or_default();
-    config.tls_server_name = values::text(cluster.tls_server_name.as_deref()).map(str::to_owned);
-    let mut cluster = cluster.clone();
-    let authority = values::data_or_file(
-        "certificate-authority",
-        cluster.certificate_authority_data.take().as_deref(),
-        cluster.certificate_authority.take().as_deref(),
-    )?;
-    config.root_cert = authority.as_deref().map(pki::pem::normalized).map(|pem| {
-        // client-go skips the damaged blocks of a bundle too.
-        let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).flatten();
-        certificates.map(|der| der.to_vec()).collect()
-    });
-    let user = kubeconfig
-        .auth_infos
-        .iter()
-        .find(|it| Some(&it.name) == context.user.as_ref());
-    config.auth_info = user.and_then(|it| it.auth_info.clone()).unwrap_or_default();
-    if let Some(plugin) = &mut config.auth_info.exec
-        && plugin.provide_cluster_info
-    {
-        plugin.cluster = Some(ExecAuthCluster {
-            certificate_authority_data: authority,
-            ..ExecAuthCluster::try_from(&cluster)?
-        });
-    }
-    Ok(config)
+/// The crate kube panics at the first request if the scheme is missing. It reads a mistyped port as none, and the
+/// credentials would go to the default one.
+fn is_server(url: &Uri) -> bool {
+    let ends_with_host = url
+        .authority()
+        .is_some_and(|it| it.as_str().ends_with(it.host()));
+    matches!(url.scheme_str(), Some("http" | "https")) && (url.port().is_some() || ends_with_host)
+}
+
+/// `kubectl` uses no proxy of the variables for these, and the crate kube does.
+fn is_loopback(server: &Uri) -> bool {
+    let host = server.host().unwrap_or_default().trim_matches(['[', ']']);
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 /// Keeps only the position of a YAML error. The parser quotes lines and values, which may be credentials.
@@ -190,5 +168,42 @@ fn unreadable(path: &Path, source: KubeconfigError) -> Error {
     Error::Kubeconfig {
         path: path.to_owned(),
         source: Box::new(source),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_server_has_a_scheme_and_a_valid_port() {
+        for (url, expected) in [
+            ("https://a.test:6443", true),
+            ("http://a.test/k8s", true),
+            ("https://[fd00::1]", true),
+            ("https://a.test:99999", false),
+            ("a.test:6443", false),
+            ("/k8s", false),
+            ("tcp://a.test", false),
+        ] {
+            assert_eq!(
+                url.parse().is_ok_and(|it| is_server(&it)),
+                expected,
+                "{url}"
+            );
+        }
+    }
+
+    #[test]
+    fn loopback_has_a_name_and_addresses() {
+        for (url, expected) in [
+            ("https://localhost:6443", true),
+            ("https://127.0.0.2", true),
+            ("https://[::1]", true),
+            ("https://localhost.test", false),
+            ("https://10.1.2.3", false),
+        ] {
+            assert_eq!(is_loopback(&url.parse().unwrap()), expected, "{url}");
+        }
     }
 }

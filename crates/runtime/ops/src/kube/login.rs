@@ -1,11 +1,15 @@
 //! Sends requests as the user of a kubeconfig. After a 401 it renews the credentials and retries once. If that doesn't
 //! help, the response says what to do.
+//!
+//! The crate kube can't be told to renew credentials, and its errors quote a plugin's output. So they are loaded here.
 
 mod credentials;
 mod plugin;
 mod renewal;
 #[cfg(test)]
 mod tests;
+mod transport;
+mod values;
 
 use std::sync::Arc;
 
@@ -22,11 +26,9 @@ use tower::{BoxError, ServiceExt as _};
 use self::{
     credentials::{Credentials, Source},
     renewal::Renewal,
+    transport::Transport,
 };
-use super::{
-    call::error_chain_text,
-    transport::{self, Transport},
-};
+use super::call::error_chain_text;
 use pki::Identity;
 
 /// Bytes of a 401 that are read to see who has sent it. A proxy's login page fits.

@@ -6,8 +6,7 @@ use http::HeaderValue;
 use kube::config::{AuthInfo, ExecConfig};
 use secrecy::ExposeSecret;
 
-use super::plugin;
-use crate::kube::values;
+use super::{plugin, values};
 use base::{Millis, secret::trimmed};
 use pki::Identity;
 

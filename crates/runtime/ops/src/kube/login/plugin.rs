@@ -11,8 +11,10 @@ use kube::config::{ExecConfig, ExecInteractiveMode};
 use serde::Deserialize;
 use serde_json::json;
 
-use super::credentials::{Credentials, bearer};
-use crate::kube::values;
+use super::{
+    credentials::{Credentials, bearer},
+    values,
+};
 use base::Millis;
 use pki::Identity;
 

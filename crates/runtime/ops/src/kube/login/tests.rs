@@ -45,7 +45,7 @@ impl Laptop {
     fn open(&self, kubeconfig: &str) -> Result<Client, String> {
         self.write("config", kubeconfig);
         let (files, context) = (vec![self.home.path().join("config")], None);
-        let connected = Selection { files, context }.connect(&[]);
+        let connected = Selection { files, context }.connect();
         Ok(connected.map_err(|error| error_chain_text(&error))?.0)
     }
 

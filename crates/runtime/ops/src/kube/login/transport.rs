@@ -24,7 +24,7 @@ use percent_encoding::percent_decode_str;
 use rustls::{ClientConfig, pki_types::ServerName};
 use tower::{BoxError, Service, ServiceBuilder, util::BoxCloneSyncService};
 
-use super::client::{READ_TIMEOUT, RESPONSE_TIMEOUT};
+use crate::kube::client::{Error, READ_TIMEOUT, RESPONSE_TIMEOUT};
 use pki::{Identity, Trust};
 
 /// A pool of connections, all with the same client certificate.
@@ -44,16 +44,17 @@ pub(super) fn build(config: &Config, identity: Option<Identity>) -> Result<Trans
     tcp.enforce_http(false);
     match &config.proxy_url {
         None => pool(tcp, config, tls),
-        Some(proxy) if proxy.scheme_str() == Some("socks5") => {
+        Some(proxy) if matches!(proxy.scheme_str(), Some("socks5" | "socks5h")) => {
             pool(SocksV5::new(proxy.clone(), tcp), config, tls)
         }
-        Some(proxy) => {
+        Some(proxy) if matches!(proxy.scheme_str(), Some("http" | "https")) => {
             let mut tunnel = Tunnel::new(proxy.clone(), with_tls(tcp, config, tls.clone())?);
             if let Some(login) = proxy_login(proxy) {
                 tunnel = tunnel.with_auth(login);
             }
             pool(tunnel, config, tls)
         }
+        Some(_) => Err(Error::Proxy.into()),
     }
 }
 
