@@ -9,19 +9,25 @@
 //!
 //! The two archives of `18b1d36e`, which is 0.7.0, have the events of [`EVENTS`]. Its bucket is in format 3.
 //! `docs/dev/release.md` says how they were recorded.
+//!
+//! `ZEN_MORE_BUCKETS` lists further archives with the events of `71edd4ec-store.tar.xz`, as `PATH` lists folders.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::Range,
+    os::unix::fs::MetadataExt as _,
     path::Path,
     process::Command,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use api::{Destination, Ingestor, Observation, annotations::INGESTOR_UID};
 use base::{
-    IngestorUid, Letter, Millis,
+    Event, IngestorUid, Letter, Millis,
     tasks::Tasks,
     testing::clock::ManualClock,
     time::{Clock as _, SystemClock},
@@ -45,7 +51,7 @@ use testbed::recorder::Recorder;
 use tokio::sync::{mpsc, watch};
 
 use super::{dev::Dev, process::wrong_clock};
-use crate::common::{api::ApiExt as _, eventually, root, stdout_of, until};
+use crate::common::{api::ApiExt as _, eventually, journal::accepted, root, stdout_of, until};
 
 /// Unpacks the archived data of an earlier release into the layout of a data directory.
 fn unpack(archive: &str, into: &Path) {
@@ -251,7 +257,10 @@ async fn open_history_with_attempts(archive: &str, now: Millis) {
 }
 
 /// Takes no time for a request, and hands the restored journal to the test.
-struct Restorer(mpsc::Sender<HeldJournal>);
+struct Restorer {
+    restored: mpsc::Sender<HeldJournal>,
+    is_killed: AtomicBool,
+}
 
 impl Network for Restorer {
     fn may_delete(&self) -> bool {
@@ -259,13 +268,19 @@ impl Network for Restorer {
     }
 
     fn carry<'a>(&'a self, _: Transfer<'a>) -> BoxFuture<'a, ()> {
+        if self.is_killed.load(Relaxed) {
+            return std::future::pending().boxed();
+        }
         async {}.boxed()
     }
 }
 
 impl store::Host for Restorer {
     fn open(&self, held: HeldJournal) -> BoxFuture<'_, Result<Arc<dyn RunningJournal>, String>> {
-        self.0.send(held).then(|_| std::future::pending()).boxed()
+        self.restored
+            .send(held)
+            .then(|_| std::future::pending())
+            .boxed()
     }
 
     fn wait_for_cores(&self) -> BoxFuture<'_, ()> {
@@ -291,20 +306,37 @@ async fn a_bucket_of_format_2_opens_whole() {
         open_bucket("b0cc6d17-store.tar.xz", AFTER_B0CC6D17),
         open_bucket("71edd4ec-store.tar.xz", AFTER_71EDD4EC)
     );
+    for archive in std::env::var_os("ZEN_MORE_BUCKETS")
+        .iter()
+        .flat_map(std::env::split_paths)
+    {
+        let dir = tempfile::tempdir().unwrap();
+        let archive = archive.to_str().unwrap();
+        unpack(archive, dir.path());
+        let head = std::fs::metadata(dir.path().join("bucket/fleet/heads/dev")).unwrap();
+        let hour_later = Millis((head.mtime() + 3_600) * 1_000);
+        open_bucket(archive, hour_later).await;
+    }
 }
 
+/// Checks an archive before and after it gets a new event.
 async fn open_bucket(archive: &str, now: Millis) {
+    let assert_is_whole = async |gateway: &Gateway, waiting| {
+        assert_eq!(waiting_in(&gateway.journal).await.len(), waiting);
+        assert_eq!(gateway.journal.stats().letters, 1);
+        let deliveries = deliveries(&gateway.history, "shop/stripe").await;
+        let count = |outcome| deliveries.iter().filter(|it| it.outcome == outcome).count();
+        assert_eq!([Outcome::Sent, Outcome::Failed].map(count), [20, 1]);
+        assert!((30..=waiting).contains(&count(Outcome::Waiting)));
+    };
     let dir = tempfile::tempdir().unwrap();
     unpack(archive, dir.path());
-    let (_keeper, journal, history) = take_over(dir.path(), now).await;
-    assert_eq!((journal.stats().backlog, journal.stats().letters), (30, 1));
-    let deliveries = deliveries(&history, "shop/stripe").await;
-    let count = |outcome| deliveries.iter().filter(|it| it.outcome == outcome).count();
-    assert_eq!(
-        [Outcome::Sent, Outcome::Failed, Outcome::Waiting].map(count),
-        [20, 1, 30]
-    );
-    journal.close().await;
+    let first = Gateway::start(dir.path(), now).await;
+    assert_eq!(first.journal.stats().backlog, 30);
+    assert_is_whole(&first, 30).await;
+    let second = first.restart_after_new_event(dir.path(), now).await;
+    assert_is_whole(&second, 31).await;
+    second.journal.close().await;
 }
 
 /// Loads the bucket of an archive that was unpacked into `dir`. Returns it with its keys and its journal's head.
@@ -327,44 +359,105 @@ async fn load_bucket(dir: &Path) -> (MemoryStore, String, Value) {
     (bucket, keys, serde_json::from_slice(&head).unwrap())
 }
 
-/// Takes over the stored journal of an archive that was unpacked into `dir`, and opens it with its history.
-async fn take_over(dir: &Path, now: Millis) -> (Keeper, Arc<Wal>, Arc<History>) {
-    let clock = Arc::new(ManualClock::at(now));
-    let (bucket, keys, head) = load_bucket(dir).await;
-    let (sender, mut restored) = mpsc::channel(1);
-    let restorer = Arc::new(Restorer(sender));
-    let settings = store::Settings {
-        bucket: bucket.connect(restorer.clone(), &keys).unwrap(),
-        own_journal: "dev".to_owned(),
-        holder: "dev".to_owned(),
-        cluster: head["cluster"].as_str().unwrap().to_owned(),
-        caches: store::CacheFolders::in_memory(Arc::default(), Arc::default()),
-        interval: Duration::from_millis(1),
-        compresses: true,
-        total_bytes: 1 << 30,
-        is_retired: false,
-        lock_id: None,
-    };
-    // Its gateway was killed, so the takeover waits for 10 s of silence.
-    let keeper = Keeper::start(
-        settings,
-        restorer,
-        Arc::new(SystemClock),
-        &prometheus::Registry::new(),
-        &Tasks::new(),
-    )
-    .unwrap();
-    let held = tokio::time::timeout(Duration::from_mins(2), restored.recv()).await;
-    let held = held
-        .unwrap_or_else(|_| panic!("{:?}", keeper.status()))
+/// Holds the stored journal of an archive, with its history.
+struct Gateway {
+    recorded: (MemoryStore, String, Value),
+    restorer: Arc<Restorer>,
+    _keeper: Keeper,
+    journal: Arc<Wal>,
+    history: Arc<History>,
+}
+
+impl Gateway {
+    /// The archive must be unpacked into `dir`.
+    async fn start(dir: &Path, now: Millis) -> Self {
+        Self::take_over(load_bucket(dir).await, dir, now).await
+    }
+
+    async fn take_over(recorded: (MemoryStore, String, Value), dir: &Path, now: Millis) -> Self {
+        let clock = Arc::new(ManualClock::at(now));
+        let (bucket, keys, head) = &recorded;
+        let (sender, mut restored) = mpsc::channel(1);
+        let restorer = Arc::new(Restorer {
+            restored: sender,
+            is_killed: AtomicBool::new(false),
+        });
+        let settings = store::Settings {
+            bucket: bucket.connect(restorer.clone(), keys).unwrap(),
+            own_journal: "dev".to_owned(),
+            holder: "dev".to_owned(),
+            cluster: head["cluster"].as_str().unwrap().to_owned(),
+            caches: store::CacheFolders::in_memory(Arc::default(), Arc::default()),
+            interval: Duration::from_millis(1),
+            compresses: true,
+            total_bytes: 1 << 30,
+            is_retired: false,
+            lock_id: None,
+        };
+        // Its gateway was killed, so the takeover waits for 10 s of silence.
+        let keeper = Keeper::start(
+            settings,
+            restorer.clone(),
+            Arc::new(SystemClock),
+            &prometheus::Registry::new(),
+            &Tasks::new(),
+        )
         .unwrap();
-    let (disk, journal_clock) = (held.journal_disk, clock.clone());
-    let opening = move || Wal::open_disk(disk, Options::default(), journal_clock);
-    let journal = tokio::task::spawn_blocking(opening).await.unwrap().unwrap();
-    let mut placement = Placement::default();
-    placement.disk = Some(held.history_disk);
-    let history = open_history(journal.clone(), dir, placement, clock);
-    (keeper, journal, history)
+        let held = tokio::time::timeout(Duration::from_mins(2), restored.recv()).await;
+        let held = held
+            .unwrap_or_else(|_| panic!("{:?}", keeper.status()))
+            .unwrap();
+        let (disk, journal_clock) = (held.journal_disk, clock.clone());
+        let opening = move || Wal::open_disk(disk, Options::default(), journal_clock);
+        let journal = tokio::task::spawn_blocking(opening).await.unwrap().unwrap();
+        let mut placement = Placement::default();
+        placement.disk = Some(held.history_disk);
+        let history = open_history(journal.clone(), dir, placement, clock);
+        assert_eq!(keeper.status().journals[0].format, Some(3));
+        Self {
+            recorded,
+            restorer,
+            _keeper: keeper,
+            journal,
+            history,
+        }
+    }
+
+    /// Adds an event to a recorded queue, and returns a successor without a cache, which must have all that waited.
+    async fn restart_after_new_event(self, dir: &Path, now: Millis) -> Self {
+        let waiting = waiting_in(&self.journal).await;
+        let with_ingestor = |copy: &Event| {
+            let uid = IngestorUid(copy.ingestor.0.split_once('/')?.0.into());
+            Some((copy.clone(), self.journal.spec_in_force(&uid)?.digest, uid))
+        };
+        let (recorded, spec, ingestor) = waiting.iter().find_map(with_ingestor).unwrap();
+        let copy = Event {
+            event_id: "new-0".into(),
+            accepted_at: now,
+            body: body_of("new-0").into(),
+            ..recorded
+        };
+        let event = Event {
+            ingestor,
+            spec,
+            ..copy.clone()
+        };
+        let appending = self
+            .journal
+            .clone()
+            .append_filtered_group(std::slice::from_ref(&copy), &event);
+        accepted(appending.await);
+        self.journal.close().await;
+        self.restorer.is_killed.store(true, Relaxed);
+
+        let successor = Self::take_over(self.recorded, dir, now).await;
+        let found = waiting_in(&successor.journal).await;
+        assert_eq!(
+            bodies_of(&found),
+            bodies_of(&[waiting, vec![copy]].concat())
+        );
+        successor
+    }
 }
 
 /// A minute after 0.7.0 has written its archives.
@@ -424,18 +517,27 @@ fn text(body: &[u8]) -> String {
     String::from_utf8(body.to_vec()).unwrap()
 }
 
-async fn assert_waiting_events_are_whole(journal: &Wal) {
+fn bodies_of(events: &[Event]) -> Vec<String> {
+    sorted(events.iter().map(|it| text(&it.body)))
+}
+
+/// Returns the events of all queues.
+async fn waiting_in(journal: &Wal) -> Vec<Event> {
     let queues = journal.forward_queues().unwrap();
-    let mut bodies = Vec::new();
+    let mut events = Vec::new();
     for (queue, _) in queues.tallies() {
         let mut after = None;
         while let Some(copy) = queues.oldest_after(&queue, after) {
             let event = queues.read(&queue, &[copy.position]).await.unwrap().pop();
-            bodies.push(text(&event.flatten().unwrap().body));
+            events.push(event.flatten().unwrap());
             after = Some(copy.position);
         }
     }
-    assert_eq!(sorted(bodies), waiting_bodies());
+    events
+}
+
+async fn assert_waiting_events_are_whole(journal: &Wal) {
+    assert_eq!(bodies_of(&waiting_in(journal).await), waiting_bodies());
 }
 
 async fn assert_dead_letters_are_whole(journal: &Wal) {
@@ -477,11 +579,23 @@ async fn assert_history_is_whole(history: &History) {
 async fn a_bucket_of_format_3_opens_whole() {
     let dir = tempfile::tempdir().unwrap();
     unpack("18b1d36e-store.tar.xz", dir.path());
-    let (_keeper, journal, history) = take_over(dir.path(), AFTER_18B1D36E).await;
-    assert_waiting_events_are_whole(&journal).await;
-    assert_dead_letters_are_whole(&journal).await;
-    assert_history_is_whole(&history).await;
-    journal.close().await;
+    let first = Gateway::start(dir.path(), AFTER_18B1D36E).await;
+    assert_waiting_events_are_whole(&first.journal).await;
+    assert_dead_letters_are_whole(&first.journal).await;
+    assert_history_is_whole(&first.history).await;
+    let second = first
+        .restart_after_new_event(dir.path(), AFTER_18B1D36E)
+        .await;
+    assert_dead_letters_are_whole(&second.journal).await;
+    let orders = deliveries(&second.history, "shop/orders").await;
+    assert_eq!(
+        orders
+            .iter()
+            .filter(|it| it.outcome == Outcome::Sent)
+            .count(),
+        10
+    );
+    second.journal.close().await;
 }
 
 /// Without these, the test above would pass with a reader that lacks what is new in format 3.
