@@ -108,10 +108,9 @@ gateway:
     # Least time between two writes of a journal to the store, from 1ms to 1s. A longer one costs less, and senders
     # wait longer.
     interval: 50ms
-    # 1, 2 or 3, each with fewer uploads. Version 0.6.0 can't read 3, and no journal goes back: read
-    # docs/store.md#change-the-format first. Empty: journals keep their format, and a new prefix gets 3.
+    # Format in which the store is written: empty or 3. Gateways raise older journals to it (docs/store.md#formats).
     format: ""
-    # Compress uploads, and in format 3 also bodies. The sizes of objects then reveal a little about their content
+    # Compress uploads and bodies. The sizes of objects then reveal a little about their content
     # (docs/security.md).
     compression: true
   # Stores of other clusters by name, such as {eu: "s3://acme-dublin/eu?region=eu-west-1"}. When such a cluster is lost,

@@ -108,6 +108,14 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("gateway.store.mode=always", &[".gateway.store.mode"]),
     ("gateway.store.interval=0ms", &[".gateway.store.interval"]),
     ("gateway.store.format=4", &[".gateway.store.format"]),
+    (
+        "gateway.store.format=1",
+        &["gateway.store.format is 1", "remove the setting"],
+    ),
+    (
+        "gateway.store.format=2",
+        &["gateway.store.format is 2", "remove the setting"],
+    ),
     ("gateway.store.interval=2s", &[".gateway.store.interval"]),
     ("gateway.replicas=9", &["gateway.replicas", "at most 8"]),
     (

@@ -64,6 +64,9 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- fail (printf "gateway.extraArgs has %s: remove it, and set up the store with gateway.store" .) -}}
 {{- end -}}
 {{- end -}}
+{{- if has (toString $store.format) (list "1" "2") -}}
+{{- fail (printf "gateway.store.format is %v, but gateways write only format 3: remove the setting. They read a store in format 1 or 2, and raise it to 3" $store.format) -}}
+{{- end -}}
 {{- if $store.url -}}
 {{- if not $store.keySecret -}}
 {{- fail "gateway.store.keySecret is needed with gateway.store.url: a Secret whose entry `keys` has the output of `openssl rand -base64 32`" -}}

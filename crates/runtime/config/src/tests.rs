@@ -370,3 +370,17 @@ fn service_link_variables_are_ignored() {
     let misspelt = load("ZEN_FABRIC_GATEWAY_PROT=1");
     assert_eq!(places(misspelt), ["ZEN_FABRIC_GATEWAY_PROT"]);
 }
+
+#[test]
+fn the_store_is_written_only_in_format_3() {
+    let with = |format: u8| {
+        load(&format!(
+            "--store=s3://a/b --store-key-file=keys --store-format={format}"
+        ))
+    };
+    assert_eq!(places(with(3)), [""; 0]);
+    for format in [1, 2, 4] {
+        let refusal = with(format).err().unwrap().to_string();
+        assert!(refusal.contains("remove the setting"), "{refusal}");
+    }
+}

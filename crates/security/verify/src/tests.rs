@@ -473,7 +473,7 @@ proptest! {
         prop_assert_eq!(&out, &bytes);
         let upper = text.to_uppercase();
         prop_assert_eq!(decode_lower_hex(upper.as_bytes(), &mut out).is_some(), upper == text);
-        prop_assert_eq!(&*crate::read::decode_hex(upper.as_bytes()).unwrap(), &bytes);
+        prop_assert_eq!(&*read::decode_hex(upper.as_bytes()).unwrap(), &bytes);
         for longer in [text.clone() + "0", text + "00"] {
             prop_assert_eq!(decode_lower_hex(longer.as_bytes(), &mut out), None);
         }
