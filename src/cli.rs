@@ -7,7 +7,6 @@ mod habits;
 mod help;
 pub mod retire;
 mod serve;
-mod verbs;
 
 use std::{ffi::OsString, io};
 
@@ -36,19 +35,41 @@ pub use serve::{core, dev, gateway};
 
 use crate::roles;
 use ::config::{LoadedConfig, Roles};
-use operate::drain::Action::{Drain, Undrain};
+use operate::{
+    drain::Action::{Drain, Undrain},
+    recover,
+    verbs::{change, describe, erase, get, suspend},
+};
 use ops::escaped::Escaped;
 
 /// Verifies and stores webhooks and cluster events, and hands them to a service, Kafka, NATS or Observations.
 #[derive(Debug, Parser)]
 #[command(name = "zen-fabric", version, max_term_width = 100)]
-pub struct Cli {
+struct Cli {
     #[command(subcommand)]
-    pub command: Command,
+    command: Command,
 }
 
 #[derive(Debug, Subcommand)]
-pub enum Command {
+enum Command {
+    /// List events and what became of them: get events
+    Get(Box<get::Args>),
+    /// Show an event with its attempts, or a Destination's last refusal
+    Describe(Box<describe::Args>),
+    /// Deliver waiting or failed events now, with the same webhook-id
+    Retry(Box<change::RetryArgs>),
+    /// Send delivered events again, with a new webhook-id
+    Resend(Box<change::ResendArgs>),
+    /// Stop retrying waiting events, or mark dead letters as not needed
+    Cancel(Box<change::CancelArgs>),
+    /// Remove events and their attempts from all gateways and the store, for good
+    Erase(Box<erase::Args>),
+    /// Pause deliveries to a Destination; its events wait
+    Suspend(suspend::Args),
+    /// Continue deliveries to a suspended Destination
+    Resume(suspend::Args),
+    /// Move the waiting events of a stopped cluster from its bucket into this one
+    Recover(Box<recover::Args>),
     /// Run everything on this machine: the API, a gateway and three cores
     Dev(dev::Args),
     /// Run a gateway, which receives events and stores them in its journal
@@ -116,10 +137,10 @@ pub enum Command {
     Completions(completions::Args),
 }
 
-/// Returns the definition of the whole command line, which has more subcommands than [`Cli`].
+/// Returns the definition of the whole command line.
 #[must_use]
 pub fn command() -> clap::Command {
-    verbs::Verb::augment_subcommands(Cli::command())
+    Cli::command()
 }
 
 /// Runs the command line `args`, whose first is the program's name.
@@ -138,7 +159,7 @@ pub fn run(
         err: &mut Escaped(&mut *streams.err),
     };
     let outcome = match help::parse(habits::rewrite(args)) {
-        Ok(invocation) => invocation.run(environment, streams),
+        Ok(cli) => dispatch(cli.command, environment, streams),
         Err(error) => return print_usage(&error, streams),
     };
     match outcome {
@@ -159,6 +180,15 @@ fn dispatch(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     match command {
+        Command::Get(args) => block_on(get::run(&args, &environment, streams)),
+        Command::Describe(args) => block_on(describe::run(&args, &environment, streams)),
+        Command::Retry(args) => block_on(change::retry(&args, &environment, streams)),
+        Command::Resend(args) => block_on(change::resend(&args, &environment, streams)),
+        Command::Cancel(args) => block_on(change::cancel(&args, &environment, streams)),
+        Command::Erase(args) => block_on(erase::run(&args, &environment, streams)),
+        Command::Suspend(args) => block_on(suspend::suspend(&args, &environment, streams)),
+        Command::Resume(args) => block_on(suspend::resume(&args, &environment, streams)),
+        Command::Recover(args) => block_on(recover::run(&args, &environment, streams)),
         Command::Dev(args) => {
             let flags = args.into_flags(&environment);
             serve::run(Roles::DEV, &flags, environment, streams, roles::dev::run)

@@ -1,11 +1,8 @@
 //! Shapes the help: commands in groups, a short `-h`, and no Markdown, which the doc comments have for rustdoc.
 
-use clap::{Command, Error, FromArgMatches as _, Subcommand as _, builder::StyledStr};
+use clap::{Command, Error, FromArgMatches as _, builder::StyledStr};
 
-use super::{
-    Cli,
-    verbs::{Invocation, Verb},
-};
+use super::Cli;
 
 /// The commands as the help lists them, a team's first.
 const GROUPS: [(&str, &[&str]); 7] = [
@@ -72,18 +69,11 @@ const SHORT_HELP: [(&str, &str); 8] = [
 ];
 
 /// Reads the command line `args`. A request for help is an error, too.
-pub(super) fn parse(
-    args: impl IntoIterator<Item = std::ffi::OsString>,
-) -> Result<Invocation, Error> {
+pub(super) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Error> {
     let mut command = with_plain_help(super::command());
     command = with_groups(command).mut_subcommands(with_short_help);
     let matches = command.try_get_matches_from_mut(args)?;
-    let invocation = if matches.subcommand_name().is_some_and(Verb::has_subcommand) {
-        Verb::from_arg_matches(&matches).map(Invocation::Verb)
-    } else {
-        Cli::from_arg_matches(&matches).map(|cli| Invocation::Command(Box::new(cli.command)))
-    };
-    invocation.map_err(|error| error.format(&mut command))
+    Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
 
 /// Lists the commands under the headings of [`GROUPS`], which clap can't do itself.

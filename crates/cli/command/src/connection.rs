@@ -73,13 +73,8 @@ impl ClusterFlags {
         Some(ClusterAccess::Kubeconfig(Selection { files, context }))
     }
 
-    /// Returns a client for the cluster that [`Self::access`] chooses.
-    pub fn connect(&self, environment: &Environment) -> Result<Client, Error> {
-        Ok(self.connect_with_url(environment)?.0)
-    }
-
-    /// Also returns the API server's URL.
-    pub fn connect_with_url(&self, environment: &Environment) -> Result<(Client, String), Error> {
+    /// Returns a client for the cluster that [`Self::access`] chooses, and the API server's URL.
+    pub fn connect(&self, environment: &Environment) -> Result<(Client, String), Error> {
         let (client, found) = match self.access(environment).ok_or(Error::NoKubeconfig)? {
             ClusterAccess::Kubeconfig(selection) => selection.connect()?,
             ClusterAccess::Pod => client::in_cluster()?,

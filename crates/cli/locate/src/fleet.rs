@@ -125,7 +125,7 @@ impl FleetClient {
         fleet_name: Option<&str>,
         environment: &Environment,
     ) -> Result<Self, Error> {
-        let client = cluster.connect(environment)?;
+        let (client, _) = cluster.connect(environment)?;
         let fleet = Config::default().fleet;
         let setting = |flag: Option<&str>, env_var, default: &str| {
             let name = flag.or_else(|| non_empty_variable(environment, env_var));

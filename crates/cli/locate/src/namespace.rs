@@ -65,7 +65,7 @@ impl NamespaceFlags {
             name = name.or_else(|| Some(object.split_once('/')?.0));
         }
         let api = self.chosen_cluster()?.connect(environment);
-        let api = api.map_err(|error| with_dev_advice(error.into(), environment))?;
+        let (api, _) = api.map_err(|error| with_dev_advice(error.into(), environment))?;
         let name = name.unwrap_or_else(|| api.default_namespace()).to_owned();
         if !is_subdomain(&name) {
             let why = format!("{name:?} is not the name of a namespace");
@@ -87,11 +87,7 @@ impl NamespaceFlags {
 
     /// Returns the API server's host and port.
     pub fn server(&self, environment: &Environment) -> Option<String> {
-        let (_, url) = self
-            .chosen_cluster()
-            .ok()?
-            .connect_with_url(environment)
-            .ok()?;
+        let (_, url) = self.chosen_cluster().ok()?.connect(environment).ok()?;
         let url: http::Uri = url.parse().ok()?;
         // The part in front of an `@` is a login.
         url.authority()?

@@ -63,7 +63,7 @@ impl TeamFlags {
             (None, Some(embedded)) => (embedded, true),
             (None, None) => (self.cluster.clone(), false),
         };
-        let api = cluster.connect(environment)?;
+        let (api, _) = cluster.connect(environment)?;
         let namespace = namespace.unwrap_or_else(|| match api.default_namespace() {
             "default" if is_dev => SAMPLE_NAMESPACE,
             of_context => of_context,

@@ -204,8 +204,8 @@ async fn judge_capture(
     let objects = if let Some(path) = &args.manifest {
         ObjectSource::read(path)?
     } else {
-        let client = args.cluster.connect(environment);
-        ObjectSource::Cluster(client.map_err(Failure::usage)?)
+        let (client, _) = args.cluster.connect(environment).map_err(Failure::usage)?;
+        ObjectSource::Cluster(client)
     };
     let target = captured.target().to_owned();
     let path = endpoint_of(&target);

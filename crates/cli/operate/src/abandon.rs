@@ -84,7 +84,7 @@ pub async fn run(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let client = args.cluster.connect(environment)?;
+    let (client, _) = args.cluster.connect(environment)?;
     let gateway = &args.gateway;
     let ingestors = ingestors_with_waiting_events(&client).await?;
     let journals = lost_journals(&client, gateway, &ingestors).await?;

@@ -74,7 +74,7 @@ pub async fn run(
     if args.remediation.matches('/').count() > 1 || args.remediation.split('/').any(str::is_empty) {
         return Err(Failure::usage(Error::Name(args.remediation.clone())));
     }
-    let client = args.cluster.connect(environment)?;
+    let (client, _) = args.cluster.connect(environment)?;
     let parts = named.as_deref().and_then(|named| named.split_once('/'));
     let (namespace, name) =
         parts.unwrap_or_else(|| (client.default_namespace(), &args.remediation));

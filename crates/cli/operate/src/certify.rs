@@ -150,7 +150,7 @@ async fn run_ca(
         let why = "--gateway-secret would overwrite the CA: name another Secret than with --secret";
         return Err(Failure::usage(why));
     }
-    let client = args.cluster.connect(environment)?;
+    let (client, _) = args.cluster.connect(environment)?;
     let namespace = args.namespace.as_deref();
     let namespace = namespace.or_else(|| command::variable(environment, "ZEN_FABRIC_NAMESPACE"));
     let namespace = namespace.map_or_else(|| Config::default().fleet.namespace, str::to_owned);

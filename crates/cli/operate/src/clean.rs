@@ -94,7 +94,7 @@ pub async fn run(
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
     let Command::Observations(selection) = &args.command;
-    let client = selection.cluster.connect(environment)?;
+    let (client, _) = selection.cluster.connect(environment)?;
     let observations = Observations::new(client);
     if !selection.yes {
         let matches = selection.count(&observations).await?;

@@ -45,7 +45,7 @@ pub(super) async fn of_processes(
     let advice = "run `zen-fabric status` with --context or --kubeconfig";
     let mut ingestors = Err(advice.to_owned());
     if (cluster.kubeconfig.is_some() || is_in_pod)
-        && let Ok(client) = cluster.connect(environment)
+        && let Ok((client, _)) = cluster.connect(environment)
     {
         ingestors = read_ingestors(&client).await;
     }
