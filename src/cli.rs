@@ -7,6 +7,7 @@ mod habits;
 mod help;
 pub mod retire;
 mod serve;
+mod tips;
 
 use std::{ffi::OsString, io};
 
@@ -158,9 +159,10 @@ pub fn run(
         told: Box::new(Escaped(second_stdout)),
         err: &mut Escaped(&mut *streams.err),
     };
-    let outcome = match help::parse(habits::rewrite(args)) {
+    let args = habits::rewrite(args);
+    let outcome = match help::parse(args.clone()) {
         Ok(cli) => dispatch(cli.command, environment, streams),
-        Err(error) => return print_usage(&error, streams),
+        Err(error) => return print_usage(&tips::improve(error, &args), streams),
     };
     match outcome {
         Ok(exit) => exit,

@@ -35,12 +35,12 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Other", &["contract", "completions"]),
 ];
 
+/// The flags that a trial needs, with which the help of `dev` begins.
+const TRIAL_FLAGS: &str = "data-dir gateway-port admin-port api-port replicas sample-events public-url kubeconfig context install-crds";
+
 /// The flags that `-h` shows, for the commands that have too many for one screen.
 const SHORT_HELP: [(&str, &str); 8] = [
-    (
-        "dev",
-        "data-dir gateway-port admin-port api-port replicas public-url kubeconfig context log-filter",
-    ),
+    ("dev", TRIAL_FLAGS),
     (
         "gateway",
         "data-dir gateway-bind gateway-port public-url tls-cert tls-key kubeconfig context namespace",
@@ -71,7 +71,9 @@ const SHORT_HELP: [(&str, &str); 8] = [
 /// Reads the command line `args`. A request for help is an error, too.
 pub(super) fn parse(args: impl IntoIterator<Item = std::ffi::OsString>) -> Result<Cli, Error> {
     let mut command = with_plain_help(super::command());
-    command = with_groups(command).mut_subcommands(with_short_help);
+    command = with_groups(command)
+        .mut_subcommands(with_short_help)
+        .mut_subcommand("dev", with_trial_flags_first);
     let matches = command.try_get_matches_from_mut(args)?;
     Cli::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
 }
@@ -90,6 +92,19 @@ fn with_groups(command: Command) -> Command {
     let template =
         format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\n{groups}Options:\n{{options}}");
     command.help_template(template)
+}
+
+/// Takes the flags of a trial from under their heading: clap lists flags without one first.
+fn with_trial_flags_first(dev: Command) -> Command {
+    dev.mut_args(|arg| {
+        let place = TRIAL_FLAGS
+            .split(' ')
+            .position(|it| arg.get_long() == Some(it));
+        match place {
+            Some(place) => arg.help_heading(None).display_order(place),
+            None => arg,
+        }
+    })
 }
 
 fn with_short_help(command: Command) -> Command {

@@ -227,7 +227,9 @@ async fn dead_letters_need_token_and_loopback() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn dead_letter_is_replayed_once() {
     let port = AdminPort::start().await;
-    assert_eq!(port.events("list").await.ok(), "No dead letters.\n");
+    let listed = port.events("list").await;
+    listed.complains(0, "`zen-fabric get events` also lists");
+    assert_eq!(listed.out, "No dead letters.\n");
 
     let (record, core) = port.add_dead_letter("FieldMissing").await;
     let today = port.put_spec("high").await;

@@ -307,6 +307,107 @@ async fn help_has_groups_and_a_short_form() {
     assert_contains(&zen_fabric("dev --help").await.quiet(), "--otlp-endpoint");
 }
 
+#[tokio::test]
+async fn help_of_dev_begins_with_the_flags_of_a_trial() {
+    let expected = "--data-dir --gateway-port --admin-port --api-port --replicas --sample-events --public-url --kubeconfig --context --install-crds";
+    for line in ["dev --help", "dev -h"] {
+        let help = zen_fabric(line).await.quiet();
+        let flags = help.lines().filter(|line| line.starts_with("      --"));
+        let names = flags.filter_map(|line| line.trim_start().split([' ', '[']).next());
+        assert_eq!(Vec::from_iter(names.take(10)).join(" "), expected, "{help}");
+    }
+}
+
+#[tokio::test]
+async fn version_is_also_a_command() {
+    let expected = format!("zen-fabric {}\n", env!("CARGO_PKG_VERSION"));
+    for line in ["--version", "version", "version --client"] {
+        assert_eq!(zen_fabric(line).await.quiet(), expected);
+    }
+}
+
+#[tokio::test]
+async fn habits_from_other_tools_lead_to_the_right_command() {
+    for (typed, meant) in [
+        ("undo shop/fix", "zen-fabric approve --undo shop/fix"),
+        ("-n shop deny fix", "zen-fabric approve --deny fix -n shop"),
+        ("undo", "zen-fabric approve --undo NAMESPACE/NAME"),
+        ("replay evt_0", "zen-fabric resend evt_0"),
+        (
+            "replay --contains 'a b'",
+            "zen-fabric retry --contains 'a b'",
+        ),
+        ("replay --nonsense", "zen-fabric resend ID -n NAMESPACE"),
+        (
+            "events skip --destination shop/billing 7",
+            "zen-fabric cancel --destination shop/billing 7",
+        ),
+        (
+            "events --all-gateways skip 7",
+            "zen-fabric cancel ID -n NAMESPACE",
+        ),
+        ("events resend --all", "zen-fabric events replay --all"),
+        (
+            "history replay --ingestor a/b --to c",
+            "zen-fabric history resend --ingestor a/b --to c",
+        ),
+        ("get ingestors -n demo", "kubectl get ingestors -n demo"),
+        ("get -A igr", "kubectl get ingestors -A"),
+        (
+            "describe ingestor stripe -n demo",
+            "kubectl describe ingestors stripe -n demo",
+        ),
+        (
+            "describe Ingestor.zen.watcher.io/stripe",
+            "kubectl describe ingestors stripe",
+        ),
+        (
+            "get destination billing -o yaml",
+            "kubectl get destinations billing -o yaml",
+        ),
+        (
+            "get dest --data-dir here -n a",
+            "kubectl get destinations -n a",
+        ),
+        ("get obs", "kubectl get observations"),
+        ("get findings -A", "kubectl get observations -A"),
+        ("get remediations", "kubectl get zenagentremediations"),
+        (
+            "describe zarem fix",
+            "kubectl describe zenagentremediations fix",
+        ),
+        ("check -A", "zen-fabric check"),
+        (
+            "send stripe -n demo",
+            "zen-fabric send --sender stripe --secret SECRET --url URL",
+        ),
+        (
+            "resend --since 1h --to x",
+            "zen-fabric send --data - --url URL",
+        ),
+        (
+            "listen stripe --since 1d",
+            "zen-fabric send --data - --url URL",
+        ),
+    ] {
+        let output = zen_fabric(typed).await;
+        output.fails(2, &format!(" {meant}\n"));
+        assert!(!output.err.contains("similar"), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn no_typo_leads_to_a_dangerous_or_internal_command() {
+    for typed in ["undo x", "abandn", "abondon x", "rely", "relais", "replay"] {
+        let output = zen_fabric(typed).await;
+        output.fails(2, "unrecognized subcommand");
+        let names_one = output.err.contains("abandon") || output.err.contains("relay");
+        assert!(!names_one, "{output:?}");
+    }
+    zen_fabric("stauts").await.fails(2, "'status'");
+    zen_fabric("get evnts").await.fails(2, "'events'");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_print_json() {
     let (url, _) = endpoint(StatusCode::ACCEPTED).await;

@@ -9,6 +9,7 @@ use super::{
     children::ChildInfo,
     sample::{INGESTOR_NAME, NAMESPACE, SERVICE},
 };
+use command::output::shell_word;
 use ops::trial;
 
 /// Folder of the sample scan, in a clone of the repository.
@@ -39,16 +40,6 @@ fn push_body(repository: &str) -> String {
     format!(r#"{{"ref":"refs/heads/main","repository":{{"full_name":"octo/{repository}"}}}}"#)
 }
 
-/// Returns `word` as a shell must get it. Contexts and files may have any name.
-fn quoted(word: &str) -> String {
-    let is_plain = |char: char| char.is_ascii_alphanumeric() || "_-.,/:@+=".contains(char);
-    if word.chars().all(is_plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
-}
-
 fn sample_url(gateway: &str) -> String {
     let gateway = gateway.trim_end_matches('/');
     format!("{gateway}/hooks/{NAMESPACE}/{INGESTOR_NAME}")
@@ -72,13 +63,13 @@ pub(super) async fn send_sample_events(gateway: &str, secret: &str) {
 impl Hints<'_> {
     /// Returns the command that reaches the API server of `dev`, whichever context is current by then.
     fn kubectl(&self) -> String {
-        let files = quoted(&self.api.selection.names());
+        let files = shell_word(&self.api.selection.names());
         let kubectl = match self.api.only_file() {
             Some(_) => format!("kubectl --kubeconfig {files}"),
             None => format!("env KUBECONFIG={files} kubectl"),
         };
         match self.api.trial_context() {
-            Some(context) => format!("{kubectl} --context {}", quoted(context)),
+            Some(context) => format!("{kubectl} --context {}", shell_word(context)),
             None => kubectl,
         }
     }

@@ -179,6 +179,17 @@ pub fn printable(text: &str) -> String {
     text.trim_end().replace(is_control, " ")
 }
 
+/// Returns `word` as a shell must get it.
+#[must_use]
+pub fn shell_word(word: &str) -> String {
+    let is_plain = |char: char| char.is_ascii_alphanumeric() || "_-.,/:@+=".contains(char);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', r"'\''"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

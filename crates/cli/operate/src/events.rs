@@ -267,6 +267,10 @@ fn print(
         write!(streams.out, "{}", table(dead_letters, format))?;
     } else if limit > 0 {
         writeln!(streams.out, "No dead letters.")?;
+        writeln!(
+            streams.err,
+            "note: `zen-fabric get events` also lists waiting and delivered events"
+        )?;
     }
     Ok(())
 }

@@ -99,7 +99,7 @@ async fn ask_pods(fleet: &FleetClient, streams: &mut Streams<'_>) -> Result<Vec<
     };
     if cores.is_empty() {
         let namespace = fleet.namespace();
-        return Err(format!("no core runs in the namespace {namespace}: name another with --namespace, or the data directory of `zen-fabric dev` with --data-dir").into());
+        return Err(format!("no core runs in the namespace {namespace}: name another with --namespace, or the data directory of `zen-fabric dev` with --data-dir. If {namespace} is a team's namespace, run `zen-fabric check -n {namespace}`").into());
     }
     let mut statuses = Vec::new();
     for answer in join_all(

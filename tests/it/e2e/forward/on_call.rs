@@ -109,3 +109,10 @@ async fn a_failing_service_is_named_while_no_core_runs() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn status_of_a_teams_namespace_points_to_check() {
+    let shop = Shop::start(1).await;
+    let status = shop.dev.run("status -n shop", "").await;
+    status.complains(1, "run `zen-fabric check -n shop`");
+}

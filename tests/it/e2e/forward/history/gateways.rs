@@ -213,10 +213,7 @@ async fn kills_lose_and_repeat_nothing_and_a_range_comes_again_from_both_gateway
         (wanted, Vec::new())
     );
 
-    assert_eq!(
-        cluster.run("events list").await.quiet(),
-        "No dead letters.\n"
-    );
+    assert_eq!(cluster.run("events list").await.ok(), "No dead letters.\n");
     cluster
         .run("events replay 00000001/1/0")
         .await
