@@ -147,7 +147,7 @@ const PURE: &[&str] = &[
     "crates/cli/manifests/src/verify/causes.rs",
     "crates/cli/manifests/src/verify/body_changes.rs",
     "crates/cli/manifests/src/verify/report.rs",
-    "crates/cli/judge/",
+    "crates/cli/manifests/src/judge.rs",
     "crates/intake/mapping-lints/",
     "crates/intake/recovery/src/plan.rs",
     "crates/outputs/fan-out/src/lanes.rs",

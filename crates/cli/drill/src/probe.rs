@@ -104,12 +104,12 @@ impl Probe<'_> {
         }
         created?;
         tokio::select! {
-            findings = self.measure(streams) => findings,
+            findings = self.measure() => findings,
             () = self.fixture.heartbeat_until_deleted() => Err(Error::IngestorDeleted.into()),
         }
     }
 
-    async fn measure(&self, streams: &mut Streams<'_>) -> Result<Vec<Finding>, Failure> {
+    async fn measure(&self) -> Result<Vec<Finding>, Failure> {
         let endpoint = self.fixture.open_endpoint().await?;
         let gateways = self.gateways(endpoint).await?;
         self.fixture.create_sink().await?;

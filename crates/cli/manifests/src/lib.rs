@@ -5,6 +5,7 @@
 mod comment;
 pub mod contract;
 pub mod crd;
+mod judge;
 pub mod migrate;
 mod objects;
 pub mod openapi;

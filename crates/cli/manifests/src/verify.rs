@@ -27,7 +27,7 @@ use self::{
     lookup::{AuthKeys, ObjectSource, load_missing_keys},
     report::{CheckResult, Report},
 };
-use crate::objects::secret;
+use crate::{judge, objects::secret};
 use api::{Ingestor, ingestor::Auth, paths};
 use base::time::{Clock as _, SystemClock};
 use command::{

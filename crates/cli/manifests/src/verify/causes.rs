@@ -4,9 +4,9 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use secrecy::ExposeSecret as _;
 
 use super::{body_changes, build_verifier, lookup::AuthKeys};
+use crate::judge::verify_any_body;
 use crate::objects::secret;
 use api::ingestor::Auth;
-use judge::verify_any_body;
 use verify::{Bad, EndpointInfo, Rejected, Request, SecretBytes, Verifier};
 
 /// Everything with which a request is verified, to find out why its signature doesn't fit.

@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::causes::Cause;
+use crate::judge::Step;
 use command::output::printable;
 use endpoint::problem::Kind;
-use judge::Step;
 
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Report {

@@ -12,6 +12,7 @@ use super::{
     sharing::SharedDestination,
     title,
 };
+use crate::judge::{self, Headers};
 use crate::{
     comment::one_line,
     objects::kind,
@@ -37,7 +38,6 @@ use decide::{
 };
 use delivery::Item;
 use endpoint::{media, routes::Endpoint};
-use judge::Headers;
 
 /// An event, or why the Ingestor doesn't accept it.
 type Arrival = Result<Event, String>;

@@ -3,8 +3,6 @@
 //! A gateway stops at the first check that a request fails. Here each is made, so that all that has to be
 //! mended is told at once.
 
-#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
-
 use http::{HeaderName, header::CONTENT_TYPE};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
@@ -20,19 +18,22 @@ use endpoint::{
 use verify::{Accepted, Rejected, Rejection, Request, Verifier};
 
 /// Names and values of an event's headers.
-pub type Headers = Vec<(Box<str>, Box<str>)>;
+pub(crate) type Headers = Vec<(Box<str>, Box<str>)>;
 
 /// One check of a captured request, and its result: what is right, or what is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Step {
-    pub name: &'static str,
-    pub verdict: Result<String, Problem>,
+pub(crate) struct Step {
+    pub(crate) name: &'static str,
+    pub(crate) verdict: Result<String, Problem>,
 }
 
 /// Runs the gateway's checks that depend on the request alone, in the gateway's order, and returns one `Step` (name and
 /// result) for each. The last step, "delivery", reports the id by which a redelivery is recognized.
-#[must_use]
-pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>) -> Vec<Step> {
+pub(crate) fn judge(
+    endpoint: &Endpoint,
+    verifiers: &[Verifier],
+    request: &Request<'_>,
+) -> Vec<Step> {
     let unpacked = unpack_body(endpoint, request);
     let content_type = media::media_type(request.headers).unwrap_or_default();
     let length = Some(request.body.len() as u64);
@@ -78,7 +79,7 @@ pub fn judge(endpoint: &Endpoint, verifiers: &[Verifier], request: &Request<'_>)
 
 /// Verifies a request with the entries of `auth`. After a bad signature, it tries `other_bodies` that the sender may
 /// have signed instead, such as the decompressed one. The error is that of the first entry whose signature is present.
-pub fn verify_any_body<'a>(
+pub(crate) fn verify_any_body<'a>(
     verifiers: &[Verifier],
     request: &Request<'a>,
     other_bodies: &[Option<&'a [u8]>],
@@ -98,7 +99,7 @@ pub fn verify_any_body<'a>(
 
 /// Returns the headers and the decompressed body that are stored for an accepted request. Headers with credentials are
 /// left out, and a request without a media type gets the default one.
-pub fn stored_parts(
+pub(crate) fn stored_parts(
     endpoint: &Endpoint,
     request: &Request<'_>,
 ) -> Result<(Headers, Vec<u8>), Problem> {
