@@ -2,10 +2,10 @@
 //!
 //! A subcommand gets the environment and streams, and returns an [`Exit`] or a [`Failure`]. It never exits by itself.
 
-pub mod completions;
+mod completions;
 mod habits;
 mod help;
-pub mod retire;
+mod retire;
 mod serve;
 mod tips;
 
@@ -13,32 +13,20 @@ use std::{ffi::OsString, io};
 
 use clap::{CommandFactory as _, Parser, Subcommand};
 
-pub use ::drill::check;
-pub use command::{Environment, Exit, Failure, Streams, output};
-pub use manifests::{contract, crd, migrate, openapi, validate, verify};
-pub use operate::{
-    abandon, approve, certify, clean, config, drain, events, history, init, listen, page, ring,
-    status, ui,
-};
+pub use command::{Environment, Exit, Failure, Streams};
 
-// The crates of these commands have more items, which they share only with each other.
-pub mod drill {
-    pub use ::drill::{Args, run};
-}
-pub mod region {
-    pub use operate::region::{Args, run};
-}
-pub mod send {
-    pub use operate::send::{Args, push, run};
-}
-
-pub use serve::{core, dev, gateway};
-
+use self::serve::{core, dev, gateway};
 use crate::roles;
 use ::config::{LoadedConfig, Roles};
+use drill::check;
+use manifests::{contract, crd, migrate, validate, verify};
 use operate::{
-    drain::Action::{Drain, Undrain},
-    recover,
+    abandon, approve, certify, clean, config,
+    drain::{
+        self,
+        Action::{Drain, Undrain},
+    },
+    events, history, init, listen, page, recover, region, ring, send, status, ui,
     verbs::{change, describe, erase, get, suspend},
 };
 use ops::escaped::Escaped;

@@ -6,7 +6,7 @@ use command::{Exit, Failure, Streams};
 
 /// The arguments of `zen-fabric completions`.
 #[derive(clap::Args, Debug)]
-pub struct Args {
+pub(super) struct Args {
     /// Shell to generate the script for
     #[arg(value_enum)]
     shell: Shell,

@@ -23,7 +23,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 /// The arguments of `zen-fabric retire`, which makes a gateway accept no more events and waits until its journal is
 /// empty.
 #[derive(clap::Args, Debug)]
-pub struct Args {
+pub(super) struct Args {
     /// Data directory of the gateway, with its admin token and URL [default: .zen-fabric/dev] [env:
     /// `ZEN_FABRIC_DATA_DIR`]
     #[arg(long, value_name = "DIR")]

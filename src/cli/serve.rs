@@ -13,7 +13,7 @@ const RUNTIME_GRACE: Duration = Duration::from_secs(1);
 /// Number of a `core`'s tokio threads beside those that process events. One is enough: its tasks take milliseconds.
 const CORE_THREADS: usize = 1;
 
-pub mod dev {
+pub(super) mod dev {
     use command::{
         Environment,
         connection::{ClusterAccess, ClusterFlags},
@@ -22,7 +22,7 @@ pub mod dev {
 
     /// The arguments of `zen-fabric dev`.
     #[derive(clap::Args, Debug)]
-    pub struct Args {
+    pub(crate) struct Args {
         #[command(flatten)]
         flags: config::flags::RoleFlags<{ config::DEV_ROLE }>,
     }
@@ -48,10 +48,10 @@ pub mod dev {
     }
 }
 
-pub mod gateway {
+pub(super) mod gateway {
     /// The arguments of `zen-fabric gateway`.
     #[derive(clap::Args, Debug)]
-    pub struct Args {
+    pub(crate) struct Args {
         #[command(flatten)]
         pub(crate) flags: config::flags::RoleFlags<{ config::GATEWAY_ROLE }>,
         /// Let each namespace deliver to its own Services, as NAME.NAMESPACE.svc. Needs permission to read Services
@@ -63,10 +63,10 @@ pub mod gateway {
     }
 }
 
-pub mod core {
+pub(super) mod core {
     /// The arguments of `zen-fabric core`.
     #[derive(clap::Args, Debug)]
-    pub struct Args {
+    pub(crate) struct Args {
         #[command(flatten)]
         pub(crate) flags: config::flags::RoleFlags<{ config::CORE_ROLE }>,
         /// End as soon as standard input ends, because the process that started this one is gone

@@ -7,8 +7,8 @@ use std::{fs, process::Command};
 
 use api::observation_schema;
 use base::testing::provided;
+use manifests::openapi;
 use serde_json::{Value, json};
-use zen_fabric::cli::openapi;
 
 use crate::{
     common::{root, stdout_of},

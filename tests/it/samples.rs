@@ -13,9 +13,9 @@ use base::{IngestorUid, LogId, Millis, Position, Record, RecordId, SpecDigest};
 use bytes::Bytes;
 use cluster::samples;
 use decide::pipeline::{Compiled, Item, Verdict};
+use manifests::validate::{Input, validate};
 use serde_json::{Value, json};
 use verify::Descriptor;
-use zen_fabric::cli::validate::{Input, validate};
 
 use crate::{
     common::{assert_contains, assert_matches, journal::event},

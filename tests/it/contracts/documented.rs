@@ -4,8 +4,8 @@
 use std::sync::LazyLock;
 
 use api::{OBSERVATION_SCHEMA, observation_schema};
+use manifests::openapi;
 use serde_json::Value;
-use zen_fabric::cli::openapi;
 
 static DOCUMENT: LazyLock<Value> = LazyLock::new(openapi::document);
 

@@ -3,8 +3,8 @@
 use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
 use base::testing::provided;
+use manifests::openapi;
 use serde_json::{Value, json};
-use zen_fabric::cli::openapi;
 
 use super::world::World;
 use crate::common::stdout_of;
