@@ -182,6 +182,16 @@ async fn check_role_without_forwarding(
     });
     let patch = json!({ "rules": rules });
     bed.system.merge(ROLES, "zen-fabric-drill", &patch).await?;
+    let strict = drill(account, &["--kind=core", "--max-pause=1m"])
+        .output()
+        .await;
+    let (code, out, errors) = exit_and_output(&strict.expect("the drill runs"));
+    assert_eq!(code, Some(2), "{out}{errors}");
+    assert!(
+        errors.contains("need forwarded events, but the drill needs"),
+        "{errors}"
+    );
+
     let mut holding = drill(account, &["--kind=core", "--calm=1s"]);
     let replacing = tokio::time::timeout(2 * PATIENCE, replace_evicted_core(bed, fleet));
     let (output, _gone) = tokio::join!(holding.output(), replacing);

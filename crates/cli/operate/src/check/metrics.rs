@@ -75,7 +75,7 @@ fn overdue_renewal(name: &str, text: &str, now: f64) -> Option<Finding> {
     )))
 }
 
-/// Returns the URL of a store that a gateway has left without seeing it drained. Version 0.4.0 noted neither.
+/// Returns the URL of a store that a gateway has left without seeing it drained. Empty: it is unknown.
 fn left_store(text: &str) -> Option<&str> {
     let (_, rest) = text.split_once("\nzen_fabric_store_left{url=\"")?;
     rest.split('"').next()
@@ -87,7 +87,7 @@ fn left_store_message(name: &str, store: &str) -> String {
     )
 }
 
-/// A store that version 0.4.0 has left may well have been drained, so it fails no check.
+/// A store of which the volume has no note may well have been drained, so it fails no check.
 pub(super) fn left_store_note(name: &str, answer: &Result<Bytes, String>) -> Option<String> {
     let text = String::from_utf8_lossy(answer.as_ref().ok()?);
     let is_unknown = left_store(&text)?.is_empty();
