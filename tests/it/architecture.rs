@@ -142,6 +142,7 @@ const PURE: &[&str] = &[
     "crates/storage/store/src/file.rs",
     "crates/storage/store/src/format.rs",
     "crates/storage/store/src/head.rs",
+    "crates/storage/store/src/older_formats.rs",
     "crates/cli/manifests/src/verify/capture.rs",
     "crates/cli/manifests/src/verify/capture/",
     "crates/cli/manifests/src/verify/causes.rs",

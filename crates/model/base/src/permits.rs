@@ -16,7 +16,7 @@ pub struct Permit {
 /// A peer's response to the permits of one probe.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Receipt {
-    /// It has no store yet, or is of a release without permits.
+    /// It has no store yet.
     Ignored,
     /// The incarnations whose silence it counts from this probe on.
     Confirmed(Vec<String>),

@@ -20,17 +20,17 @@ pub(super) const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 const ADDRESSES: usize = 3;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Release {
-    Current,
+pub(super) enum Permits {
+    Used,
     /// It answers probes, but neither gives nor takes permits.
-    WithoutPermits,
+    Ignored,
 }
 
 #[derive(Clone)]
 struct Member {
     address: usize,
     process: ProcessId,
-    release: Release,
+    permits: Permits,
     keeper: Keeper,
     link: Link,
 }
@@ -46,15 +46,15 @@ pub(super) struct Ring {
 }
 
 impl Ring {
-    pub(super) fn join(self: &Arc<Self>, address: usize, pod: &Pod, release: Release) {
+    pub(super) fn join(self: &Arc<Self>, address: usize, pod: &Pod, permits: Permits) {
         let member = Member {
             address,
             process: pod.gateway.link.store.below(u64::MAX),
-            release,
+            permits,
             keeper: pod.keeper.clone(),
             link: pod.gateway.link.clone(),
         };
-        for other in (0..ADDRESSES).filter(|it| *it != address && release == Release::Current) {
+        for other in (0..ADDRESSES).filter(|it| *it != address && permits == Permits::Used) {
             pod.gateway
                 .spawn(Arc::clone(self).probe(member.clone(), other));
         }
@@ -106,9 +106,9 @@ impl Ring {
         let peer = peer.filter(|it| !it.link.trouble.lock().is_dead)?;
         self.carry(&peer.link, from, to).await;
         peer.link.awake().await;
-        let receipt = match peer.release {
-            Release::Current => probe.answer(peer.process, &peer.keeper),
-            Release::WithoutPermits => Receipt::Ignored,
+        let receipt = match peer.permits {
+            Permits::Used => probe.answer(peer.process, &peer.keeper),
+            Permits::Ignored => Receipt::Ignored,
         };
         self.carry(&peer.link, to, from).await;
         Some((peer.process, receipt))

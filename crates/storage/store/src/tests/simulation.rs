@@ -9,7 +9,7 @@ use super::{
     external::Rescuer,
     fleet::{Fleet, MemoryCaches, Pod},
     network::Weather,
-    ring::Release,
+    ring::Permits,
 };
 use crate::{compression::Encoding, keys::Keys};
 
@@ -51,13 +51,13 @@ impl History {
 
     fn join_ring(&self, index: usize) {
         if self.has_ring {
-            let is_old = self.fleet.store.below(6) == 0;
-            let release = if is_old {
-                Release::WithoutPermits
+            let ignores = self.fleet.store.below(6) == 0;
+            let permits = if ignores {
+                Permits::Ignored
             } else {
-                Release::Current
+                Permits::Used
             };
-            self.fleet.ring.join(index, &self.pods[index], release);
+            self.fleet.ring.join(index, &self.pods[index], permits);
         }
     }
 

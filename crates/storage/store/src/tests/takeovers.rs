@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use super::{
     KEY, background,
     fleet::{Fleet, MemoryCaches, Pod},
-    ring::Release,
+    ring::Permits,
     rotation,
     simulation::{NAMES, Verdict, paused, require, seeds},
 };
@@ -16,12 +16,12 @@ pub(super) struct RingFleet {
     pods: Vec<Pod>,
 }
 
-fn start_pod(fleet: &Fleet, index: usize, caches: MemoryCaches, release: Release) -> Pod {
+fn start_pod(fleet: &Fleet, index: usize, caches: MemoryCaches, permits: Permits) -> Pod {
     let pod = fleet.start_with(NAMES[index], caches, KEY, |settings| {
         settings.lock_id = Some(NAMES[index].to_owned());
         settings.total_bytes = 1 << 30;
     });
-    fleet.ring.join(index, &pod, release);
+    fleet.ring.join(index, &pod, permits);
     pod
 }
 
@@ -35,7 +35,7 @@ impl RingFleet {
                 &fleet,
                 index,
                 MemoryCaches::default(),
-                Release::Current,
+                Permits::Used,
             ));
             fleet.run(fleet.store.millis(0, 2_500)).await?;
         }
@@ -49,12 +49,12 @@ impl RingFleet {
             .await
     }
 
-    fn restart(&mut self, index: usize, release: Release) {
+    fn restart(&mut self, index: usize, permits: Permits) {
         self.pods[index] = start_pod(
             &self.fleet,
             index,
             self.pods[index].caches.after_kill(),
-            release,
+            permits,
         );
     }
 
@@ -190,7 +190,7 @@ fn a_quick_restart_causes_no_adoption() {
     check(8, async |mut ring| {
         ring.pods[0].kill();
         ring.fleet.run(ring.fleet.store.millis(0, 2_900)).await?;
-        ring.restart(0, Release::Current);
+        ring.restart(0, Permits::Used);
         // It answers in the ring well before it has taken its journal back.
         let until = ring.fleet.store.clock.instant() + Duration::from_secs(2);
         ring.pods[0].gateway.link.trouble.lock().heads_refused = Some(until);
@@ -239,7 +239,7 @@ fn slow_writes_end_no_lease_even_in_a_rolling_update() {
             ring.pods[index].terminate_after(Duration::ZERO);
             ring.rest().await?;
             ring.require_no_lapse("a stopping peer ends a lease")?;
-            ring.restart(index, Release::Current);
+            ring.restart(index, Permits::Used);
             ring.fleet.run_for(60).await?;
             require(ring.pods[index].serves(name), "a journal doesn't return")?;
             require(
@@ -277,12 +277,12 @@ fn a_large_backlog_keeps_the_10_seconds() {
 }
 
 #[test]
-fn a_release_without_permits_keeps_the_10_seconds_in_both_roles() {
-    for is_holder_old in [true, false] {
+fn a_gateway_that_ignores_permits_keeps_the_10_seconds_in_both_roles() {
+    for is_in_holder in [true, false] {
         check(20, async |mut ring| {
-            for index in (0..ring.pods.len()).filter(|it| (*it == 0) == is_holder_old) {
+            for index in (0..ring.pods.len()).filter(|it| (*it == 0) == is_in_holder) {
                 ring.pods[index].kill();
-                ring.restart(index, Release::WithoutPermits);
+                ring.restart(index, Permits::Ignored);
             }
             ring.require_late_adoption().await
         });
