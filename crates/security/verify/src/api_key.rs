@@ -1,7 +1,7 @@
 //! Verifies requests by a shared key in a header or in the query. The Secret has the key itself, or its hash as `sha256:<hex>`.
 
 use super::{
-    Accepted, AuthError, MIN_SECRET, Rejected, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, MIN_SECRET, Rejected, Rejection,
     hashed::{self, Hashes},
     header_name, optional_header,
     request::{Outgoing, Request},
@@ -10,7 +10,7 @@ use super::{
     },
     secret_text,
 };
-use api::ingestor::{ApiKeyAuth, Auth, SecretRef};
+use api::ingestor::{ApiKeyAuth, Auth};
 
 /// Verifies requests by a key in a header, for the `auth` entry `apiKey`. Contains the hashes of the keys.
 #[derive(Debug)]
@@ -42,16 +42,19 @@ impl Scheme for ApiKey {
         auth.api_key.as_ref()
     }
 
-    fn secret(config: &ApiKeyAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &ApiKeyAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
     }
 
-    fn headers(config: &ApiKeyAuth) -> Vec<Header> {
+    fn demands(config: &ApiKeyAuth) -> Demands {
         let header = config
             .query
             .is_none()
             .then(|| Header::configured(&config.header, false));
-        header.into_iter().collect()
+        Demands {
+            headers: header.into_iter().collect(),
+            tolerance: 0,
+        }
     }
 
     fn new(config: &ApiKeyAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -105,6 +108,10 @@ impl Scheme for ApiKey {
             key.to_owned()
         };
         to_headers(&[(&config.header, &key), ("idempotency-key", outgoing.id)])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 

@@ -5,13 +5,13 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use api::ingestor::{Auth, SecretAuth, SecretRef};
+use api::ingestor::{Auth, SecretAuth};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use subtle::{Choice, ConstantTimeEq as _};
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, AuthError, BASE64, Rejected, Rejection, SecretBytes,
+    Abilities, Accepted, AuthError, BASE64, Demands, KeyPlaces, Rejected, Rejection, SecretBytes,
     hashed::{self, Hash},
     optional_header,
     request::{Outgoing, Request},
@@ -54,8 +54,12 @@ impl Scheme for Basic {
         auth.basic.as_ref()
     }
 
-    fn secret(config: &SecretAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &SecretAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
+    }
+
+    fn demands(_: &SecretAuth) -> Demands {
+        Demands::NONE
     }
 
     fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -108,6 +112,10 @@ impl Scheme for Basic {
             (HEADER, &format!("Basic {}", *credentials)),
             ("idempotency-key", outgoing.id),
         ])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 

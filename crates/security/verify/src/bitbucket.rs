@@ -4,7 +4,6 @@
 //! `X-Request-UUID`, Data Center in `X-Request-Id`.
 
 use api::ingestor::{Auth, SecretAuth};
-use http::HeaderMap;
 
 use super::{
     body_mac::{SignsBody, describe_scheme},
@@ -29,17 +28,11 @@ impl SignsBody for Bitbucket {
     const SIGNATURE: &'static str = "x-hub-signature";
     const WRITTEN: SignatureFormat = SignatureFormat::Hex("sha256=");
     const DELIVERY: &'static str = "x-request-uuid";
+    /// Bitbucket Cloud and Data Center name the header differently.
+    const FALLBACK_ID: Option<&'static str> = Some("x-request-id");
+    const SECOND_ID: Option<&'static str> = None;
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {
         auth.bitbucket.as_ref()
-    }
-
-    /// Returns the name of the header with the delivery's id, which differs between Bitbucket Cloud and Data Center.
-    fn delivery(headers: &HeaderMap) -> &'static str {
-        if headers.contains_key(Self::DELIVERY) {
-            Self::DELIVERY
-        } else {
-            "x-request-id"
-        }
     }
 }

@@ -3,11 +3,10 @@
 
 use std::{fmt, marker::PhantomData};
 
-use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
-use http::HeaderMap;
+use api::ingestor::{Auth, HmacAlgorithm, SecretAuth};
 
 use super::{
-    Accepted, AuthError, MIN_SECRET, Rejected, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, MIN_SECRET, Rejected, Rejection,
     mac::{Keys, tag_by},
     optional_header,
     request::{Outgoing, Request},
@@ -24,15 +23,12 @@ pub trait SignsBody: fmt::Debug + Send + Sync + 'static {
     const WRITTEN: SignatureFormat;
     /// Name of the header with the delivery's id, which `zen-fabric send` sets.
     const DELIVERY: &'static str;
+    /// Name of the header with the delivery's id in requests that lack [`Self::DELIVERY`].
+    const FALLBACK_ID: Option<&'static str>;
     /// Name of another header by which services drop duplicates, so that a resend must replace it too.
-    const SECOND_ID: Option<&'static str> = None;
+    const SECOND_ID: Option<&'static str>;
 
     fn config(auth: &Auth) -> Option<&SecretAuth>;
-
-    /// Returns the name of the header that has the id of this delivery.
-    fn delivery(_headers: &HeaderMap) -> &'static str {
-        Self::DELIVERY
-    }
 }
 
 /// Returns the description shared by schemes that sign only the body. `flag` is the name on the command line, and
@@ -73,8 +69,12 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         P::config(auth)
     }
 
-    fn secret(config: &SecretAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &SecretAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
+    }
+
+    fn demands(_: &SecretAuth) -> Demands {
+        Demands::NONE
     }
 
     /// Creates a verifier of the body's HMAC-SHA256, with one key for each value of the Secret.
@@ -90,6 +90,11 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         self.keys.len()
     }
 
+    /// Any bytes are a key for an HMAC.
+    fn unfit(_: &SecretAuth, _: &[u8]) -> Option<String> {
+        None
+    }
+
     /// Verifies the body's HMAC in the header `P::SIGNATURE`, whose format is `P::WRITTEN`. `P` is the provider.
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let header = optional_header(request, P::SIGNATURE).ok_or(Rejected::MissingSignature)?;
@@ -97,7 +102,8 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         if !self.keys.verifies(&[request.body], &signatures) {
             return Err(Rejected::BadSignature.into());
         }
-        let id_header = P::delivery(request.headers);
+        let fallback = P::FALLBACK_ID.filter(|_| !request.headers.contains_key(P::DELIVERY));
+        let id_header = fallback.unwrap_or(P::DELIVERY);
         Ok(Accepted::new(P::ABOUT.name).with_id_header(id_header))
     }
 
@@ -108,5 +114,9 @@ impl<P: SignsBody> Scheme for BodyMac<P> {
         let id_names = [P::DELIVERY].into_iter().chain(P::SECOND_ID);
         let ids = id_names.map(|name| fixed_header(name, outgoing.id.to_owned()));
         [signature].into_iter().chain(ids).collect()
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }

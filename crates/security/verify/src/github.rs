@@ -35,6 +35,8 @@ impl SignsBody for Github {
     const SIGNATURE: &'static str = "x-hub-signature-256";
     const WRITTEN: SignatureFormat = SignatureFormat::Hex("sha256=");
     const DELIVERY: &'static str = "x-github-delivery";
+    const FALLBACK_ID: Option<&'static str> = None;
+    const SECOND_ID: Option<&'static str> = None;
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {
         auth.github.as_ref()

@@ -3,10 +3,10 @@
 //! <https://docs.gitlab.com/user/project/integrations/webhooks/>. GitLab 19 can sign instead: that is
 //! the scheme `standardWebhooks`. `Idempotency-Key` stays the same when a delivery is repeated.
 
-use api::ingestor::{Auth, SecretAuth, SecretRef};
+use api::ingestor::{Auth, SecretAuth};
 
 use super::{
-    Accepted, AuthError, Rejected, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, Rejected, Rejection,
     hashed::{self, Hashes},
     optional_header,
     request::{Outgoing, Request},
@@ -46,8 +46,12 @@ impl Scheme for GitlabToken {
         auth.gitlab_token.as_ref()
     }
 
-    fn secret(config: &SecretAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &SecretAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
+    }
+
+    fn demands(_: &SecretAuth) -> Demands {
+        Demands::NONE
     }
 
     fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -81,5 +85,9 @@ impl Scheme for GitlabToken {
             (TOKEN_HEADER, secret_text(secret)?),
             (DELIVERY_ID_HEADER, outgoing.id),
         ])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }

@@ -1,15 +1,15 @@
 //! Verifies an HMAC that the user configures: header, algorithm, encoding, prefix, signed text, maximum age and id.
 
-use api::ingestor::{Auth, HmacAlgorithm, HmacAuth, KeyEncoding, SecretRef};
+use api::ingestor::{Auth, HmacAlgorithm, HmacAuth, KeyEncoding};
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, AuthError, MIN_SECRET, Rejection,
+    Abilities, Accepted, AnswersChallenges, AuthError, Demands, KeyPlaces, MIN_SECRET, Rejection,
     mac::{Keys, mac},
     read::decode_hex,
     recipe::{self, Recipe},
     request::{Outgoing, Request},
-    scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat},
+    scheme::{HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat},
     sign::hex,
 };
 
@@ -42,16 +42,12 @@ impl Scheme for Hmac {
         auth.hmac.as_ref()
     }
 
-    fn secret(config: &HmacAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &HmacAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
     }
 
-    fn tolerance(config: &HmacAuth) -> u32 {
-        recipe::tolerance(config)
-    }
-
-    fn headers(config: &HmacAuth) -> Vec<Header> {
-        recipe::headers(config)
+    fn demands(config: &HmacAuth) -> Demands {
+        recipe::demands(config)
     }
 
     fn new(config: &HmacAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -83,6 +79,19 @@ impl Scheme for Hmac {
         self.find_signer(request).map(|(accepted, _)| accepted)
     }
 
+    fn sign(config: &HmacAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
+        Recipe::sign_headers(config, outgoing, &|text| sign_text(config, secret, text))
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            challenges: Some(self),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl AnswersChallenges for Hmac {
     /// Answers a provider's URL validation, such as Zoom's, with the challenge's HMAC by the key that signed the
     /// request. `None`: the request has no valid signature.
     fn respond(&self, request: &Request<'_>, challenge: &str) -> Option<String> {
@@ -98,10 +107,6 @@ impl Scheme for Hmac {
     fn mac_of_token(&self, token: &str) -> Option<Vec<u8>> {
         let tag = self.keys.hmac_with_key(0, token.as_bytes())?;
         Some(tag.as_ref().to_vec())
-    }
-
-    fn sign(config: &HmacAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
-        Recipe::sign_headers(config, outgoing, &|text| sign_text(config, secret, text))
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! <https://www.rfc-editor.org/rfc/rfc9421>.
 
-use api::ingestor::{Auth, HttpAlgorithm, HttpSignatureAuth, SecretRef};
+use api::ingestor::{Auth, HttpAlgorithm, HttpSignatureAuth};
 use http::{HeaderMap, HeaderValue};
 use signatures::{
     Algorithm, Signer,
@@ -10,13 +10,11 @@ use signatures::{
 };
 
 use super::{
-    Accepted, AuthError, Rejected, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, LearnsKeys, Rejected, Rejection,
     keys::{self, RefreshableVerifier},
     optional_header,
     request::{Outgoing, Request},
-    scheme::{
-        Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, Source, to_headers,
-    },
+    scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers},
 };
 
 const SIGNATURE: &str = "signature";
@@ -70,17 +68,12 @@ impl Scheme for HttpSignature {
         auth.http_signature.as_ref()
     }
 
-    fn secret(config: &HttpSignatureAuth) -> Option<&SecretRef> {
-        config.keys.secret_ref.as_ref()
+    fn key_places(config: &HttpSignatureAuth) -> KeyPlaces<'_> {
+        KeyPlaces::of(&config.keys)
     }
 
-    /// Returns the `ConfigMap` or URL that holds the keys. `None`: a Secret holds them.
-    fn elsewhere(config: &HttpSignatureAuth) -> Option<Source<'_>> {
-        keys::external_source(&config.keys)
-    }
-
-    fn tolerance(config: &HttpSignatureAuth) -> u32 {
-        config.max_age_seconds
+    fn demands(config: &HttpSignatureAuth) -> Demands {
+        Demands::signed_within(config.max_age_seconds)
     }
 
     /// Creates the verifier of signatures for the endpoint's public URL. `material.place` describes the endpoint.
@@ -137,17 +130,6 @@ impl Scheme for HttpSignature {
         Ok(Accepted::new(Self::ABOUT.name).with_signed_id(signed.id))
     }
 
-    /// Returns the URL from which to fetch a key that is missing. `None`: the keys don't come from a URL.
-    fn lacks(&self, _request: &Request<'_>) -> Option<String> {
-        self.verifier.keys_url()
-    }
-
-    /// Replaces the keys by those in `text`, which was fetched from their URL. Returns whether they were replaced.
-    fn learn(&self, _url: &str, text: &[u8]) -> bool {
-        self.verifier
-            .replace_keys(text, |keys| RequestVerifier::new(self.rules.clone(), keys))
-    }
-
     fn sign(config: &HttpSignatureAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         let signer = Signer::read(secret).map_err(|error| error.to_string())?;
         let algorithm = signer.http_signature_algorithm();
@@ -177,6 +159,26 @@ impl Scheme for HttpSignature {
         let signature = signer.sign(algorithm, text.as_bytes());
         let signature = request::signature(signature.ok_or("the key can't sign")?);
         to_headers(&[(DIGEST, &digest), (INPUT, &input), (SIGNATURE, &signature)])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            fetched_keys: Some(self),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl LearnsKeys for HttpSignature {
+    /// Returns the URL from which to fetch a key that is missing. `None`: the keys don't come from a URL.
+    fn lacks(&self, _request: &Request<'_>) -> Option<String> {
+        self.verifier.keys_url()
+    }
+
+    /// Replaces the keys by those in `text`, which was fetched from their URL. Returns whether they were replaced.
+    fn learn(&self, _url: &str, text: &[u8]) -> bool {
+        self.verifier
+            .replace_keys(text, |keys| RequestVerifier::new(self.rules.clone(), keys))
     }
 }
 

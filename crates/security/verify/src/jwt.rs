@@ -3,7 +3,7 @@
 //! <https://www.rfc-editor.org/rfc/rfc8725>. A token says who sends, and covers no body. It is usually
 //! sent many times; with `singleUse` each is good for one event.
 
-use api::ingestor::{Auth, JwtAlgorithm, JwtAuth, SecretRef};
+use api::ingestor::{Auth, JwtAlgorithm, JwtAuth};
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Map, Value, json};
 use signatures::{
@@ -12,13 +12,13 @@ use signatures::{
 };
 
 use super::{
-    Accepted, AuthError, Rejected, Rejection, header_name,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, LearnsKeys, Rejected, Rejection,
+    header_name,
     keys::{self, RefreshableVerifier},
     optional_header,
     request::{Outgoing, Request},
     scheme::{
-        Bad, Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, Source,
-        to_headers,
+        Bad, Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers,
     },
 };
 
@@ -63,27 +63,21 @@ impl Scheme for Jwt {
         auth.jwt.as_ref()
     }
 
-    fn secret(config: &JwtAuth) -> Option<&SecretRef> {
-        config.keys.secret_ref.as_ref()
+    fn key_places(config: &JwtAuth) -> KeyPlaces<'_> {
+        KeyPlaces::of(&config.keys)
     }
 
-    /// Returns the `ConfigMap` or URL that holds the keys. `None`: a Secret holds them.
-    fn elsewhere(config: &JwtAuth) -> Option<Source<'_>> {
-        keys::external_source(&config.keys)
-    }
-
-    fn headers(config: &JwtAuth) -> Vec<Header> {
+    fn demands(config: &JwtAuth) -> Demands {
         let name = config.header.as_deref().unwrap_or(AUTHORIZATION);
-        vec![Header::configured(name, false)]
-    }
-
-    /// Returns the time, in seconds, from which the gateway derives how long to remember a delivery. For single-use
-    /// tokens it is the longest lifetime that issuers commonly give. Reusable tokens needn't be remembered, and give 0.
-    fn tolerance(config: &JwtAuth) -> u32 {
-        if config.single_use {
+        // Only single-use tokens are remembered: for the longest lifetime that issuers commonly give.
+        let tolerance = if config.single_use {
             MAX_LIFETIME_SECONDS
         } else {
             0
+        };
+        Demands {
+            headers: vec![Header::configured(name, false)],
+            tolerance,
         }
     }
 
@@ -153,6 +147,25 @@ impl Scheme for Jwt {
         })
     }
 
+    fn sign(config: &JwtAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
+        let signer = Signer::read(secret).map_err(|error| error.to_string())?;
+        let token = signer.token(None, &new_claims(config, outgoing));
+        let token = token.ok_or("the key can't sign")?;
+        match &config.header {
+            Some(name) => to_headers(&[(name, &token)]),
+            None => to_headers(&[(AUTHORIZATION, &format!("Bearer {token}"))]),
+        }
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            fetched_keys: Some(self),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl LearnsKeys for Jwt {
     /// Returns the URL from which to fetch a key that is missing. `None`: the keys don't come from a URL.
     fn lacks(&self, _request: &Request<'_>) -> Option<String> {
         self.verifier.keys_url()
@@ -162,16 +175,6 @@ impl Scheme for Jwt {
     fn learn(&self, _url: &str, text: &[u8]) -> bool {
         self.verifier
             .replace_keys(text, |keys| TokenVerifier::new(self.rules.clone(), keys))
-    }
-
-    fn sign(config: &JwtAuth, secret: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
-        let signer = Signer::read(secret).map_err(|error| error.to_string())?;
-        let token = signer.token(None, &new_claims(config, outgoing));
-        let token = token.ok_or("the key can't sign")?;
-        match &config.header {
-            Some(name) => to_headers(&[(name, &token)]),
-            None => to_headers(&[(AUTHORIZATION, &format!("Bearer {token}"))]),
-        }
     }
 }
 

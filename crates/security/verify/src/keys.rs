@@ -11,16 +11,7 @@ use signatures::{
     keys::{self, Source as Trust},
 };
 
-use super::{
-    AuthError,
-    scheme::{KeyMaterial, Source},
-};
-
-/// Returns the `ConfigMap` or the URL that holds the keys of an `auth` entry. `None`: a Secret holds them.
-pub(super) fn external_source(source: &KeySource) -> Option<Source<'_>> {
-    let config_map = source.config_map_ref.as_ref().map(Source::ConfigMap);
-    config_map.or_else(|| source.url.as_deref().map(Source::Url))
-}
+use super::{AuthError, scheme::KeyMaterial};
 
 /// Checks that an `auth` entry names exactly one source of keys: an `https://` URL, a `ConfigMap` or a Secret.
 pub(super) fn check_source(field: &'static str, source: &KeySource) -> Result<(), AuthError> {

@@ -5,11 +5,13 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+mod abilities;
 pub mod api_key;
 pub mod basic;
 pub mod bitbucket;
 pub mod body_mac;
 mod certificates;
+mod configured;
 mod entries;
 mod erased;
 pub mod github;
@@ -60,6 +62,8 @@ use self::read::{
     parse_time, parse_unix_seconds, required_header, secret_text, time_text,
 };
 pub use self::{
+    abilities::{Abilities, AnswersChallenges, LearnsKeys, ReadsControlMessages},
+    configured::{Demands, KeyPlaces},
     entries::{judge, twice, verify},
     rejection::{Rejected, Rejection},
     request::{Message, Outgoing, Request},
@@ -404,20 +408,21 @@ impl Verifier {
     /// `auth` entry doesn't accept the request, or its scheme has no challenges.
     #[must_use]
     pub fn respond<'a>(&self, message: impl Into<Request<'a>>, challenge: &str) -> Option<String> {
-        self.scheme.answer_challenge(&message.into(), challenge)
+        let challenges = self.scheme.abilities().challenges?;
+        challenges.respond(&message.into(), challenge)
     }
 
     /// Returns the HMAC of anybody's token by the first key. The caller must keep it from passing as a signature.
     #[must_use]
     pub fn mac_of_token(&self, token: &str) -> Option<Vec<u8>> {
-        self.scheme.mac_of_token(token)
+        self.scheme.abilities().challenges?.mac_of_token(token)
     }
 
     /// Returns the URL from which to fetch the key that the request needs. `None`: no fetchable key is missing.
     #[must_use]
     pub fn lacks(&self, request: &Request<'_>) -> Option<String> {
         // The URL is looked up before verifying, because most schemes have none and so skip the verification.
-        let url = self.scheme.missing_key_url(request)?;
+        let url = self.scheme.abilities().fetched_keys?.lacks(request)?;
         let is_unknown = self.verify(*request) == Err(Rejected::UnknownKey);
         is_unknown.then_some(url)
     }
@@ -425,13 +430,14 @@ impl Verifier {
     /// Adds the keys that were fetched from a URL that [`Verifier::lacks`] named. Returns false if none is new.
     #[must_use]
     pub fn learn(&self, url: &str, text: &[u8]) -> bool {
-        self.scheme.add_keys(url, text)
+        let keys = self.scheme.abilities().fetched_keys;
+        keys.is_some_and(|keys| keys.learn(url, text))
     }
 
     /// Returns the action that a signed control message (no event) asks for, such as to confirm a subscription.
     #[must_use]
     pub fn wish(&self, request: &Request<'_>) -> Option<ControlAction> {
-        self.scheme.requested_action(request)
+        self.scheme.abilities().control_messages?.wish(request)
     }
 
     /// Returns the headers on which the verification depends. A request that has one of them twice is refused.

@@ -3,11 +3,11 @@
 //! The handshake has proved that the client has the private key; who issued the certificate is judged
 //! here, since each endpoint has authorities of its own.
 
-use api::ingestor::{Auth, MtlsAuth, SecretRef};
+use api::ingestor::{Auth, MtlsAuth};
 use signatures::certificate::{self, CertificateVerifier, Names, authorities};
 
 use super::{
-    Accepted, AuthError, Rejected, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, Rejected, Rejection,
     request::{Outgoing, Request},
     scheme::{Bad, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, Source},
 };
@@ -42,13 +42,15 @@ impl Scheme for Mtls {
         auth.mtls.as_ref()
     }
 
-    fn secret(config: &MtlsAuth) -> Option<&SecretRef> {
-        config.ca.secret_ref.as_ref()
+    fn key_places(config: &MtlsAuth) -> KeyPlaces<'_> {
+        KeyPlaces {
+            secret: config.ca.secret_ref.as_ref(),
+            elsewhere: config.ca.config_map_ref.as_ref().map(Source::ConfigMap),
+        }
     }
 
-    /// Returns the `ConfigMap` with the CA bundle. `None`: a Secret holds it.
-    fn elsewhere(config: &MtlsAuth) -> Option<Source<'_>> {
-        config.ca.config_map_ref.as_ref().map(Source::ConfigMap)
+    fn demands(_: &MtlsAuth) -> Demands {
+        Demands::NONE
     }
 
     fn new(config: &MtlsAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -88,6 +90,10 @@ impl Scheme for Mtls {
     fn sign(_config: &MtlsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> HeadersResult {
         // No header is needed: the client presents its certificate in the TLS handshake.
         Ok(Vec::new())
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 

@@ -1,11 +1,11 @@
 //! Accepts every request unverified. Users must opt in, and the Ingestor gets the condition `Unauthenticated`.
 
 use super::{
-    Accepted, AuthError, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, Rejection,
     request::{Outgoing, Request},
     scheme::{Bad, HeadersResult, KeyMaterial, Scheme, SchemeInfo, to_headers},
 };
-use api::ingestor::{Auth, NoAuth, SecretRef};
+use api::ingestor::{Auth, NoAuth};
 
 /// Accepts every request without verification, for the entry `none` of an Ingestor's `auth`.
 #[derive(Debug)]
@@ -29,8 +29,12 @@ impl Scheme for Nothing {
         auth.none.as_ref()
     }
 
-    fn secret(_: &NoAuth) -> Option<&SecretRef> {
-        None
+    fn key_places(_: &NoAuth) -> KeyPlaces<'_> {
+        KeyPlaces::NONE
+    }
+
+    fn demands(_: &NoAuth) -> Demands {
+        Demands::NONE
     }
 
     fn new(_: &NoAuth, _: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -42,6 +46,11 @@ impl Scheme for Nothing {
         0
     }
 
+    /// There is no Secret.
+    fn unfit(_: &NoAuth, _: &[u8]) -> Option<String> {
+        None
+    }
+
     fn verify<'a>(&self, _: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         Ok(Accepted::new(Self::ABOUT.name))
     }
@@ -49,5 +58,9 @@ impl Scheme for Nothing {
     /// Returns only the header with the delivery's id, since this scheme has no signature.
     fn sign(_: &NoAuth, _: &[u8], outgoing: &Outgoing<'_>) -> HeadersResult {
         to_headers(&[("idempotency-key", outgoing.id)])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }

@@ -26,6 +26,8 @@ impl SignsBody for PagerDuty {
     const SIGNATURE: &'static str = "x-pagerduty-signature";
     const WRITTEN: SignatureFormat = SignatureFormat::ListOfHex("v1=");
     const DELIVERY: &'static str = "x-webhook-id";
+    const FALLBACK_ID: Option<&'static str> = None;
+    const SECOND_ID: Option<&'static str> = None;
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {
         auth.pagerduty.as_ref()

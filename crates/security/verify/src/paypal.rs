@@ -1,10 +1,10 @@
 //! Verifies PayPal's signature, with the certificate that a request names. That is fetched only from PayPal itself.
 
-use api::ingestor::{Auth, PaypalAuth, SecretRef, TimestampFormat};
+use api::ingestor::{Auth, PaypalAuth, TimestampFormat};
 use base64::Engine as _;
 
 use super::{
-    Accepted, AuthError, BASE64, Rejected, Rejection,
+    Abilities, Accepted, AuthError, BASE64, Demands, KeyPlaces, LearnsKeys, Rejected, Rejection,
     certificates::Certificates,
     check_fresh, delivery_id, optional_header, parse_time,
     request::{Outgoing, Request},
@@ -51,21 +51,18 @@ impl Scheme for Paypal {
         auth.paypal.as_ref()
     }
 
-    fn secret(_config: &PaypalAuth) -> Option<&SecretRef> {
-        None
+    fn key_places(_: &PaypalAuth) -> KeyPlaces<'_> {
+        KeyPlaces::NONE
     }
 
-    /// Returns the headers. Those of `ABOUT` are removed at every endpoint, also where the service verifies them.
-    fn headers(_config: &PaypalAuth) -> Vec<Header> {
+    fn demands(_: &PaypalAuth) -> Demands {
+        // The headers of `ABOUT` are removed at every endpoint, also where the service verifies them. So these are here.
         let stored = [ID, TIME, CERTIFICATE_URL].map(Header::stored);
-        stored
-            .into_iter()
-            .chain([Header::hidden(SIGNATURE)])
-            .collect()
-    }
-
-    fn tolerance(_config: &PaypalAuth) -> u32 {
-        TOLERANCE
+        let headers = stored.into_iter().chain([Header::hidden(SIGNATURE)]);
+        Demands {
+            headers: headers.collect(),
+            tolerance: TOLERANCE,
+        }
     }
 
     fn new(config: &PaypalAuth, _material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -87,6 +84,11 @@ impl Scheme for Paypal {
     /// Returns 1 for the webhook's id, which stands in for a key because this scheme has no Secret.
     fn keys(&self) -> usize {
         1
+    }
+
+    /// There is no Secret.
+    fn unfit(_: &PaypalAuth, _: &[u8]) -> Option<String> {
+        None
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
@@ -113,6 +115,19 @@ impl Scheme for Paypal {
         Ok(Accepted::new(Self::ABOUT.name).with_signed_id(id))
     }
 
+    fn sign(_config: &PaypalAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> HeadersResult {
+        Err("only PayPal has the key: cause an event in its sandbox".to_owned())
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            fetched_keys: Some(self),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl LearnsKeys for Paypal {
     fn lacks(&self, request: &Request<'_>) -> Option<String> {
         let url = self.certificate_url(request)?;
         self.certificates.get(url).is_none().then(|| url.to_owned())
@@ -120,10 +135,6 @@ impl Scheme for Paypal {
 
     fn learn(&self, url: &str, text: &[u8]) -> bool {
         self.certificates.add(url, text)
-    }
-
-    fn sign(_config: &PaypalAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> HeadersResult {
-        Err("only PayPal has the key: cause an event in its sandbox".to_owned())
     }
 }
 

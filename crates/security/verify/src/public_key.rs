@@ -1,6 +1,6 @@
 //! Verifies a signature by the sender's private key, in a form that the user configures as for `hmac`.
 
-use api::ingestor::{Auth, HmacAuth, PublicKeyAlgorithm, PublicKeyAuth, SecretRef};
+use api::ingestor::{Auth, HmacAuth, PublicKeyAlgorithm, PublicKeyAuth};
 use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_ASN1, ED25519, ParsedPublicKey, VerificationAlgorithm,
 };
@@ -8,11 +8,11 @@ use base64::Engine as _;
 use signatures::{Algorithm, Signer, keys::Source as Trust};
 
 use super::{
-    Accepted, AuthError, BASE64, Rejection, keys,
+    Abilities, Accepted, AuthError, BASE64, Demands, KeyPlaces, Rejection, keys,
     read::decode_hex,
     recipe::{self, Recipe},
     request::{Outgoing, Request},
-    scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, Source},
+    scheme::{HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat},
 };
 
 /// Number of a request's signatures that are tried. A rotation needs two, and each hashes the body for each key.
@@ -47,20 +47,12 @@ impl Scheme for PublicKey {
         auth.public_key.as_ref()
     }
 
-    fn secret(config: &PublicKeyAuth) -> Option<&SecretRef> {
-        config.keys.secret_ref.as_ref()
+    fn key_places(config: &PublicKeyAuth) -> KeyPlaces<'_> {
+        KeyPlaces::of(&config.keys)
     }
 
-    fn elsewhere(config: &PublicKeyAuth) -> Option<Source<'_>> {
-        keys::external_source(&config.keys)
-    }
-
-    fn tolerance(config: &PublicKeyAuth) -> u32 {
-        recipe::tolerance(&recipe_settings(config))
-    }
-
-    fn headers(config: &PublicKeyAuth) -> Vec<Header> {
-        recipe::headers(&recipe_settings(config))
+    fn demands(config: &PublicKeyAuth) -> Demands {
+        recipe::demands(&recipe_settings(config))
     }
 
     fn new(config: &PublicKeyAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -112,6 +104,10 @@ impl Scheme for PublicKey {
                 "the secret must be a private key for the scheme's algorithm, as `openssl genpkey` writes it".to_owned()
             })
         })
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 

@@ -14,7 +14,7 @@ use base64::{
 
 use self::template::{Template, TemplatePart, Values};
 use super::{
-    Accepted, AuthError, Rejected, Rejection, TOLERANCE, check_fresh, decode_lower_hex,
+    Accepted, AuthError, Demands, Rejected, Rejection, TOLERANCE, check_fresh, decode_lower_hex,
     delivery_id, header_name, list, optional_header, parse_time,
     pointer::{self, Pointer, Unreadable},
     request::Request,
@@ -58,15 +58,23 @@ struct BodyFields {
     signed: Vec<Option<String>>,
 }
 
+/// Returns what an entry with these settings demands of a request.
+pub(super) fn demands(config: &HmacAuth) -> Demands {
+    Demands {
+        headers: headers(config),
+        tolerance: tolerance(config),
+    }
+}
+
 /// Returns by how many seconds the signed time may differ from now, or 0 if no time is signed.
-pub(super) fn tolerance(config: &HmacAuth) -> u32 {
+fn tolerance(config: &HmacAuth) -> u32 {
     let signs_time = config.timestamp_header.is_some() || config.timestamp_field.is_some();
     let tolerance = config.tolerance_seconds.unwrap_or(TOLERANCE);
     if signs_time { tolerance } else { 0 }
 }
 
 /// Returns the configured headers: the signature's, which is never stored, and those of time and id, which are.
-pub(super) fn headers(config: &HmacAuth) -> Vec<Header> {
+fn headers(config: &HmacAuth) -> Vec<Header> {
     let signature = config
         .signature_field
         .is_none()

@@ -23,7 +23,7 @@ use std::{borrow::Cow, fmt, slice};
 use http::{HeaderName, HeaderValue};
 
 use super::{
-    Accepted, AuthError, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, Rejection,
     api_key::ApiKey,
     basic::Basic,
     bitbucket::Bitbucket,
@@ -94,25 +94,11 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     /// Returns the configuration of this scheme if the `auth` entry uses it.
     fn config(auth: &Auth) -> Option<&Self::Config>;
 
-    /// Returns the Secret that an `auth` entry of this scheme references.
-    fn secret(config: &Self::Config) -> Option<&SecretRef>;
+    /// Returns where the keys of an `auth` entry of this scheme are.
+    fn key_places(config: &Self::Config) -> KeyPlaces<'_>;
 
-    /// Returns the source of the `auth` entry's keys if that is no Secret, but a `ConfigMap` or a URL.
-    fn elsewhere(_config: &Self::Config) -> Option<Source<'_>> {
-        None
-    }
-
-    /// Returns the headers for verification that this `auth` entry configures; the fixed ones are in
-    /// [`SchemeInfo::headers`]. An invalid name is left out here, and refused by [`Scheme::new`].
-    fn headers(_config: &Self::Config) -> Vec<Header> {
-        Vec::new()
-    }
-
-    /// Returns the accepted difference in seconds between a request's signed time and now, or 0 if the scheme signs no
-    /// time. It also decides how long the gateway must remember a delivery, so as not to accept it twice.
-    fn tolerance(_config: &Self::Config) -> u32 {
-        0
-    }
+    /// Returns what an `auth` entry of this scheme demands of a request.
+    fn demands(config: &Self::Config) -> Demands;
 
     /// Creates the verifier of an `auth` entry. This is done once for each change of the entry or its Secret.
     /// Values in a wrong format are ignored. If none is left, the caller closes the endpoint.
@@ -125,42 +111,17 @@ pub trait Scheme: fmt::Debug + Send + Sync + Sized + 'static {
     fn keys(&self) -> usize;
 
     /// Explains to the Secret's author why a value can't be used as a key. The text must not quote the value.
-    fn unfit(_config: &Self::Config, _value: &[u8]) -> Option<String> {
-        None
-    }
+    fn unfit(config: &Self::Config, value: &[u8]) -> Option<String>;
 
-    /// Verifies that the sender of the request has a key. The headers in [`SchemeInfo::headers`] and [`Scheme::headers`]
+    /// Verifies that the sender of the request has a key. The headers in [`SchemeInfo::headers`] and [`Demands::headers`]
     /// occur at most once: other requests were refused before.
     ///
     /// # Errors
     /// The request is refused. A bare [`Rejected`](super::Rejected) gets a default explanation later.
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection>;
 
-    /// Returns a challenge's HMAC in hexadecimal, by the key that signed the request. Some providers check in this way
-    /// that the receiver has the key, too. `None`: no key signed the request, or the scheme has no challenges.
-    fn respond(&self, _request: &Request<'_>, _challenge: &str) -> Option<String> {
-        None
-    }
-
-    /// Returns the HMAC of a token by the first key. `None`: the scheme has no such key.
-    fn mac_of_token(&self, _token: &str) -> Option<Vec<u8>> {
-        None
-    }
-
-    /// Returns the URL from which to fetch the key that the request needs. Called after `Rejected::UnknownKey`.
-    fn lacks(&self, _request: &Request<'_>) -> Option<String> {
-        None
-    }
-
-    /// Adds the keys that the gateway has fetched from a URL that [`Scheme::lacks`] named. False: none is new.
-    fn learn(&self, _url: &str, _text: &[u8]) -> bool {
-        false
-    }
-
-    /// Returns the action that a signed control message asks for. [`Scheme::verify`] refuses it, as it is no event.
-    fn wish(&self, _request: &Request<'_>) -> Option<ControlAction> {
-        None
-    }
+    /// Returns what this verifier can do besides [`Scheme::verify`].
+    fn abilities(&self) -> Abilities<'_>;
 
     /// Returns the headers with which the provider signs a request by `secret`, for `zen-fabric send`.
     ///
@@ -329,10 +290,8 @@ type Constructor = fn(&Auth, &KeyMaterial<'_>) -> Option<Result<Box<dyn Verify>,
 pub struct Descriptor {
     pub about: SchemeInfo,
     is_used_by: fn(&Auth) -> bool,
-    secret: fn(&Auth) -> Option<&SecretRef>,
-    external_source: fn(&Auth) -> Option<Source<'_>>,
-    headers: fn(&Auth) -> Vec<Header>,
-    tolerance: fn(&Auth) -> u32,
+    key_places: fn(&Auth) -> KeyPlaces<'_>,
+    demands: fn(&Auth) -> Demands,
     why_unusable: fn(&Auth, &[u8]) -> Option<String>,
     new: Constructor,
     sign: fn(&Auth, &[u8], &Outgoing<'_>) -> Option<HeadersResult>,
@@ -394,16 +353,13 @@ impl fmt::Debug for Descriptor {
 
 impl Descriptor {
     /// Builds the type-erased function table of the scheme `S`. Each function extracts the scheme's configuration from
-    /// an `auth` entry, and calls the method of `S`: `elsewhere` names a `ConfigMap` or URL with the keys, and `unfit`
-    /// explains why a value is no usable key.
+    /// an `auth` entry, and calls the method of `S`.
     const fn for_scheme<S: Scheme>() -> Self {
         Self {
             about: S::ABOUT,
             is_used_by: |auth| S::config(auth).is_some(),
-            secret: |auth| S::config(auth).and_then(S::secret),
-            external_source: |auth| S::config(auth).and_then(S::elsewhere),
-            headers: |auth| S::config(auth).map(S::headers).unwrap_or_default(),
-            tolerance: |auth| S::config(auth).map(S::tolerance).unwrap_or_default(),
+            key_places: |auth| S::config(auth).map_or(KeyPlaces::NONE, S::key_places),
+            demands: |auth| S::config(auth).map_or(Demands::NONE, S::demands),
             why_unusable: |auth, value| S::unfit(S::config(auth)?, value),
             new: |auth, material| {
                 let made = S::new(S::config(auth)?, material);
@@ -424,27 +380,29 @@ impl Descriptor {
     /// Returns the Secret that an `auth` entry of this scheme references.
     #[must_use]
     pub fn secret<'a>(&self, auth: &'a Auth) -> Option<&'a SecretRef> {
-        (self.secret)(auth)
+        (self.key_places)(auth).secret
     }
 
     /// Returns the source of the keys for an `auth` entry of this scheme. `None`: it needs no keys.
     #[must_use]
     pub fn source<'a>(&self, auth: &'a Auth) -> Option<Source<'a>> {
-        let secret = || self.secret(auth).map(Source::Secret);
-        (self.external_source)(auth).or_else(secret)
+        let places = (self.key_places)(auth);
+        places
+            .elsewhere
+            .or_else(|| places.secret.map(Source::Secret))
     }
 
     /// Returns the headers on which the verification depends for an `auth` entry of this scheme.
     pub fn headers(&self, auth: &Auth) -> impl Iterator<Item = Header> + use<> {
         let fixed = self.about.headers.iter().cloned();
-        fixed.chain((self.headers)(auth))
+        fixed.chain((self.demands)(auth).headers)
     }
 
     /// Returns for how many seconds the same signed request can be accepted, from the earliest moment to the
     /// latest. 0: for ever, because the scheme signs no time.
     #[must_use]
     pub fn lasts(&self, auth: &Auth) -> u32 {
-        (self.tolerance)(auth).saturating_mul(2)
+        (self.demands)(auth).tolerance.saturating_mul(2)
     }
 
     /// Explains why an `auth` entry of this scheme can't use a value of its Secret as a key.

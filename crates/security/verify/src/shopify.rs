@@ -4,7 +4,6 @@
 //! `X-Shopify-Webhook-Id`.
 
 use api::ingestor::{Auth, SecretAuth};
-use http::HeaderMap;
 
 use super::{
     body_mac::{SignsBody, describe_scheme},
@@ -32,18 +31,10 @@ impl SignsBody for Shopify {
     const SIGNATURE: &'static str = "x-shopify-hmac-sha256";
     const WRITTEN: SignatureFormat = SignatureFormat::Base64;
     const DELIVERY: &'static str = "x-shopify-webhook-id";
+    const FALLBACK_ID: Option<&'static str> = Some(ACTION_ID);
     const SECOND_ID: Option<&'static str> = Some(ACTION_ID);
 
     fn config(auth: &Auth) -> Option<&SecretAuth> {
         auth.shopify.as_ref()
-    }
-
-    /// Returns the name of the header that identifies a delivery: `X-Shopify-Webhook-Id` (`DELIVERY`), or a fallback.
-    fn delivery(headers: &HeaderMap) -> &'static str {
-        if headers.contains_key(Self::DELIVERY) {
-            Self::DELIVERY
-        } else {
-            ACTION_ID
-        }
     }
 }

@@ -5,12 +5,13 @@
 
 use std::fmt;
 
-use api::ingestor::{Auth, SecretRef, SnsAuth};
+use api::ingestor::{Auth, SnsAuth};
 use jiff::Timestamp;
 use signatures::sns::{self, Kind, Message, Topic};
 
 use super::{
-    Accepted, AuthError, Rejected, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, LearnsKeys, ReadsControlMessages, Rejected,
+    Rejection,
     certificates::Certificates,
     request::{Outgoing, Request},
     scheme::{ControlAction, HeadersResult, KeyMaterial, Provider, Scheme, SchemeInfo},
@@ -48,12 +49,12 @@ impl Scheme for Sns {
         auth.sns.as_ref()
     }
 
-    fn secret(_config: &SnsAuth) -> Option<&SecretRef> {
-        None
+    fn key_places(_: &SnsAuth) -> KeyPlaces<'_> {
+        KeyPlaces::NONE
     }
 
-    fn tolerance(config: &SnsAuth) -> u32 {
-        config.max_age_seconds
+    fn demands(config: &SnsAuth) -> Demands {
+        Demands::signed_within(config.max_age_seconds)
     }
 
     fn new(config: &SnsAuth, _material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -78,6 +79,11 @@ impl Scheme for Sns {
         self.topics.len()
     }
 
+    /// There is no Secret.
+    fn unfit(_: &SnsAuth, _: &[u8]) -> Option<String> {
+        None
+    }
+
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
         let message = self.verified_message(request)?;
         if message.kind != Kind::Notification {
@@ -86,20 +92,20 @@ impl Scheme for Sns {
         Ok(Accepted::new(Self::ABOUT.name).with_signed_id(message.message_id))
     }
 
-    /// Returns what a verified SNS control message asks for: to confirm a subscription by fetching a URL (`Visit`), or
-    /// to log that a topic's subscription has `Ended`. `None`: it is a notification, or can't be verified.
-    fn wish(&self, request: &Request<'_>) -> Option<ControlAction> {
-        let message = self.verified_message(request).ok()?;
-        match message.kind {
-            Kind::Notification => None,
-            Kind::SubscriptionConfirmation => {
-                let url = message.confirmation(&self.topics)?;
-                Some(ControlAction::Visit(url.to_owned()))
-            }
-            Kind::UnsubscribeConfirmation => Some(ControlAction::Ended(message.topic_arn)),
-        }
+    fn sign(_config: &SnsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> HeadersResult {
+        Err("only Amazon SNS has the key: publish to the topic".to_owned())
     }
 
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities {
+            fetched_keys: Some(self),
+            control_messages: Some(self),
+            ..Abilities::NONE
+        }
+    }
+}
+
+impl LearnsKeys for Sns {
     /// Returns the URL of the signing certificate that this verifier lacks, if the message's topic and URL are trusted.
     fn lacks(&self, request: &Request<'_>) -> Option<String> {
         let message = Message::read(request.body).ok()?;
@@ -112,9 +118,21 @@ impl Scheme for Sns {
     fn learn(&self, url: &str, text: &[u8]) -> bool {
         self.certificates.add(url, text)
     }
+}
 
-    fn sign(_config: &SnsAuth, _secret: &[u8], _outgoing: &Outgoing<'_>) -> HeadersResult {
-        Err("only Amazon SNS has the key: publish to the topic".to_owned())
+impl ReadsControlMessages for Sns {
+    /// Returns what a verified SNS control message asks for: to confirm a subscription by fetching a URL (`Visit`), or
+    /// to log that a topic's subscription has `Ended`. `None`: it is a notification, or can't be verified.
+    fn wish(&self, request: &Request<'_>) -> Option<ControlAction> {
+        let message = self.verified_message(request).ok()?;
+        match message.kind {
+            Kind::Notification => None,
+            Kind::SubscriptionConfirmation => {
+                let url = message.confirmation(&self.topics)?;
+                Some(ControlAction::Visit(url.to_owned()))
+            }
+            Kind::UnsubscribeConfirmation => Some(ControlAction::Ended(message.topic_arn)),
+        }
     }
 }
 

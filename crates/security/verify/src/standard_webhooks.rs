@@ -12,8 +12,8 @@ use base64::Engine as _;
 use zeroize::Zeroizing;
 
 use super::{
-    Accepted, AuthError, BASE64, MIN_SECRET, Rejected, Rejection, TOLERANCE, check_fresh,
-    delivery_id,
+    Abilities, Accepted, AuthError, BASE64, Demands, KeyPlaces, MIN_SECRET, Rejected, Rejection,
+    TOLERANCE, check_fresh, delivery_id,
     list::MAX_SIGNATURES,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
@@ -21,7 +21,7 @@ use super::{
     required_header,
     scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers},
 };
-use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
+use api::ingestor::{Auth, HmacAlgorithm, SecretAuth};
 
 /// Maximum number of Ed25519 signatures that are verified per request. One takes some 100 µs.
 const MAX_VERIFICATIONS: usize = 8;
@@ -81,12 +81,12 @@ impl Scheme for StandardWebhooks {
         auth.standard_webhooks.as_ref()
     }
 
-    fn secret(config: &SecretAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &SecretAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
     }
 
-    fn tolerance(_: &SecretAuth) -> u32 {
-        TOLERANCE
+    fn demands(_: &SecretAuth) -> Demands {
+        Demands::signed_within(TOLERANCE)
     }
 
     fn new(_: &SecretAuth, material: &KeyMaterial<'_>) -> Result<Self, AuthError> {
@@ -187,6 +187,10 @@ impl Scheme for StandardWebhooks {
             )
         };
         to_headers(&[(ID, outgoing.id), (TIME, &time), (SIGNATURE, &signature)])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 

@@ -4,10 +4,11 @@
 
 use std::{fmt, marker::PhantomData};
 
-use api::ingestor::{Auth, HmacAlgorithm, SecretAuth, SecretRef};
+use api::ingestor::{Auth, HmacAlgorithm, SecretAuth};
 
 use super::{
-    Accepted, AuthError, Rejected, Rejection, TOLERANCE, check_fresh, id_from_json,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, Rejected, Rejection, TOLERANCE,
+    check_fresh, id_from_json,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
@@ -75,12 +76,12 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         P::config(auth)
     }
 
-    fn secret(config: &SecretAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &SecretAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
     }
 
-    fn tolerance(_: &SecretAuth) -> u32 {
-        TOLERANCE
+    fn demands(_: &SecretAuth) -> Demands {
+        Demands::signed_within(TOLERANCE)
     }
 
     /// Creates a verifier of an HMAC over timestamp and body. The Secret's values are the keys, without decoding.
@@ -94,6 +95,11 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
 
     fn keys(&self) -> usize {
         self.keys.len()
+    }
+
+    /// Any bytes are a key for an HMAC.
+    fn unfit(_: &SecretAuth, _: &[u8]) -> Option<String> {
+        None
     }
 
     /// Verifies the timestamp, and the HMAC in the header `P::SIGNATURE`, whose format is `P::WRITTEN`. `P` is the
@@ -123,6 +129,10 @@ impl<P: SignsTime> Scheme for TimedMac<P> {
         let pieces = signed_parts::<P>(time.as_bytes(), outgoing.body);
         let signature = mac(HmacAlgorithm::Sha256, secret, &pieces);
         P::headers(&time, &P::WRITTEN.encode(&signature))
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 

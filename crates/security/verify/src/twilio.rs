@@ -7,14 +7,14 @@
 
 use std::collections::BTreeSet;
 
-use api::ingestor::{Auth, HmacAlgorithm, SecretRef, TwilioAuth};
+use api::ingestor::{Auth, HmacAlgorithm, TwilioAuth};
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use decide::body;
 use http::header::CONTENT_TYPE;
 use subtle::ConstantTimeEq as _;
 
 use super::{
-    Accepted, AuthError, MIN_SECRET, Rejected, Rejection,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, MIN_SECRET, Rejected, Rejection,
     hashed::Hash,
     mac::{Keys, mac},
     optional_header,
@@ -64,8 +64,12 @@ impl Scheme for Twilio {
         auth.twilio.as_ref()
     }
 
-    fn secret(config: &TwilioAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &TwilioAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
+    }
+
+    fn demands(_: &TwilioAuth) -> Demands {
+        Demands::NONE
     }
 
     /// Creates the verifier. Twilio signs the URL: the entry's `publicUrl`, or else the endpoint's (`material.place`).
@@ -81,6 +85,11 @@ impl Scheme for Twilio {
 
     fn keys(&self) -> usize {
         self.sha1.len()
+    }
+
+    /// Any bytes are a key for an HMAC.
+    fn unfit(_: &TwilioAuth, _: &[u8]) -> Option<String> {
+        None
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
@@ -140,6 +149,10 @@ impl Scheme for Twilio {
             (SIGNATURE, &BASE64_STANDARD.encode(signature)),
             (DELIVERY, outgoing.id),
         ])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 

@@ -5,11 +5,12 @@
 //!  "zen-v1\n" METHOD "\n" path-and-query "\n" tenant "\n" timestamp "\n" nonce "\n" hex(sha256(body))
 //! ```
 
-use api::ingestor::{Auth, HmacAlgorithm, SecretRef, ZenAuth};
+use api::ingestor::{Auth, HmacAlgorithm, ZenAuth};
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Accepted, AuthError, MIN_SECRET, Rejected, Rejection, TOLERANCE, check_fresh, decode_lower_hex,
+    Abilities, Accepted, AuthError, Demands, KeyPlaces, MIN_SECRET, Rejected, Rejection, TOLERANCE,
+    check_fresh, decode_lower_hex,
     mac::{Keys, mac},
     optional_header, parse_unix_seconds,
     request::{Outgoing, Request},
@@ -77,12 +78,12 @@ impl Scheme for Zen {
         auth.zen.as_ref()
     }
 
-    fn secret(config: &ZenAuth) -> Option<&SecretRef> {
-        Some(&config.secret_ref)
+    fn key_places(config: &ZenAuth) -> KeyPlaces<'_> {
+        KeyPlaces::in_secret(&config.secret_ref)
     }
 
-    fn tolerance(_: &ZenAuth) -> u32 {
-        TOLERANCE
+    fn demands(_: &ZenAuth) -> Demands {
+        Demands::signed_within(TOLERANCE)
     }
 
     /// Creates a verifier of Zen Fabric's own HMAC scheme. The tenant defaults to the endpoint's (`place`) namespace.
@@ -97,6 +98,11 @@ impl Scheme for Zen {
 
     fn keys(&self) -> usize {
         self.keys.len()
+    }
+
+    /// Any bytes are a key for an HMAC.
+    fn unfit(_: &ZenAuth, _: &[u8]) -> Option<String> {
+        None
     }
 
     fn verify<'a>(&self, request: &Request<'a>) -> Result<Accepted<'a>, Rejection> {
@@ -161,6 +167,10 @@ impl Scheme for Zen {
             (NONCE, envelope.nonce),
             (SIGNATURE, &signature),
         ])
+    }
+
+    fn abilities(&self) -> Abilities<'_> {
+        Abilities::NONE
     }
 }
 
