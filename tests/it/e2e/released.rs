@@ -125,7 +125,11 @@ impl FactSource for AllKept {
 }
 
 impl history::IngestorTable for AllKept {
-    fn set_history_states(&self, _: HashMap<IngestorUid, HistoryState>) {}
+    fn update_history_states(&self, _: HashMap<IngestorUid, Option<HistoryState>>) {}
+
+    fn publishers_namespace(&self, _: &IngestorUid) -> Option<String> {
+        None
+    }
 }
 
 fn open_history(

@@ -39,12 +39,19 @@ struct Pages {
 struct LocalResolver(SocketAddr);
 
 impl fetch::Resolve for LocalResolver {
-    fn resolve<'a>(&'a self, host: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        let found = match host {
+    fn resolve<'a>(
+        &'a self,
+        query: fetch::Query<'a>,
+    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        let found = match query.host {
             HOST | SNS | PAYPAL => Ok(vec![self.0]),
             _ => Err(io::Error::other("no host of this test")),
         };
         Box::pin(std::future::ready(found))
+    }
+
+    fn proxy(&self) -> Option<&fetch::Proxy> {
+        None
     }
 }
 

@@ -24,39 +24,45 @@ pub trait Disk: Send + Sync + fmt::Debug + 'static {
     /// Makes creations, renamings and removals durable.
     fn sync_dir(&self) -> io::Result<()>;
     /// Unlocks the directory, so that other processes can use it. To be called once the files in it are closed.
-    fn release(&self) {}
+    fn release(&self);
     /// Blocks until a sync could begin at once. A writer calls it before it collects what to write, so that a disk
     /// which spaces its syncs gets all that has arrived meanwhile.
-    fn wait_for_turn(&self) {}
-    /// Returns whether each sync is paid for, as a request to object storage is. A write for which nobody waits should
-    /// then share the sync of another.
-    fn has_costly_syncs(&self) -> bool {
-        false
-    }
-
-    /// Returns whether changes become durable in their order, across all files. A writer then needs no sync between two.
-    fn keeps_order(&self) -> bool {
-        false
-    }
-
-    /// Returns whether a journal may write id files: no release that would overlook them opens this disk.
-    fn allows_id_files(&self) -> bool {
-        false
-    }
-
-    /// Returns whether a journal should compress bodies: no release that would deliver them compressed opens this disk.
-    fn compresses_bodies(&self) -> bool {
-        false
-    }
-
+    fn wait_for_turn(&self);
     /// Says that these bytes of these files are read next, so that a remote disk fetches them side by side. It blocks, and
     /// leaves any failure to the read.
-    fn prefetch(&self, _parts: &[(&str, Range<u64>)]) {}
-
+    fn prefetch(&self, parts: &[(&str, Range<u64>)]);
     /// Returns the free space of the volume. `None`: it is unknown.
-    fn free_bytes(&self) -> Option<u64> {
-        None
-    }
+    fn free_bytes(&self) -> Option<u64>;
+    /// Returns what a writer must know of this disk.
+    fn properties(&self) -> Properties;
+}
+
+/// What a writer must know of a [`Disk`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "facts that don't depend on each other"
+)]
+pub struct Properties {
+    /// Each sync is paid for, as a request to object storage is. A write for which nobody waits should then share the
+    /// sync of another.
+    pub has_costly_syncs: bool,
+    /// Changes become durable in their order, across all files. A writer then needs no sync between two.
+    pub keeps_order: bool,
+    /// A journal may write id files: no release that would overlook them opens this disk.
+    pub allows_id_files: bool,
+    /// A journal should compress bodies: no release that would deliver them compressed opens this disk.
+    pub compresses_bodies: bool,
+}
+
+impl Properties {
+    /// Those of a directory on a local volume.
+    pub const LOCAL: Self = Self {
+        has_costly_syncs: false,
+        keeps_order: false,
+        allows_id_files: false,
+        compresses_bodies: false,
+    };
 }
 
 /// An open file.
@@ -75,7 +81,5 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     fn truncate(&self, len: u64) -> io::Result<()>;
     fn len(&self) -> io::Result<u64>;
     /// Returns how many bytes that are durable already must be written again if the file grows.
-    fn bytes_rewritten_by_append(&self) -> u64 {
-        0
-    }
+    fn bytes_rewritten_by_append(&self) -> u64;
 }

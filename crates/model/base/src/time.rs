@@ -14,9 +14,7 @@ pub trait Clock: Send + Sync + fmt::Debug + 'static {
     /// Returns the time of the monotonic clock.
     fn instant(&self) -> Instant;
     /// Returns this machine's own wall time. [`Clock::now`] differs only if the clock follows another machine's.
-    fn own(&self) -> Millis {
-        self.now()
-    }
+    fn own(&self) -> Millis;
 }
 
 /// The machine's clocks.
@@ -39,5 +37,9 @@ impl Clock for SystemClock {
     )]
     fn instant(&self) -> Instant {
         Instant::now()
+    }
+
+    fn own(&self) -> Millis {
+        self.now()
     }
 }

@@ -110,18 +110,11 @@ pub struct Placement {
 
 /// The gateway's table of Ingestors, from which cores write their statuses.
 pub trait IngestorTable: FactSource {
-    /// Replaces the states of all histories.
-    fn set_history_states(&self, states: HashMap<IngestorUid, HistoryState>);
-
-    /// Replaces or removes the states of some histories. Returns false if the table can only replace all.
-    fn update_history_states(&self, _changed: HashMap<IngestorUid, Option<HistoryState>>) -> bool {
-        false
-    }
+    /// Replaces the states of some histories, and removes those that are `None`.
+    fn update_history_states(&self, changed: HashMap<IngestorUid, Option<HistoryState>>);
 
     /// Returns the namespace of the Destination to which an Ingestor subscribes.
-    fn publishers_namespace(&self, _subscriber: &IngestorUid) -> Option<String> {
-        None
-    }
+    fn publishers_namespace(&self, subscriber: &IngestorUid) -> Option<String>;
 }
 
 /// Parts of the gateway that the history uses.

@@ -266,11 +266,7 @@ impl History {
         let report = self.with_store(move |store| (store.take_changed_states(now), store.bytes()));
         if let Some((changed, bytes)) = report.await {
             metrics.bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
-            if !self.gateway.ingestors.update_history_states(changed)
-                && let Some(all) = self.with_store(move |store| store.states(now)).await
-            {
-                self.gateway.ingestors.set_history_states(all);
-            }
+            self.gateway.ingestors.update_history_states(changed);
         }
         metrics
             .attempts_lost

@@ -33,7 +33,7 @@ use crate::{
 };
 use api::decision::Identity;
 use base::{IngestorUid, LogId, Millis, Position, disk::Disk};
-use journal::{StoredEvent, Tally, facts::HistoryState};
+use journal::{StoredEvent, Tally};
 
 /// Size at which a new file begins. A search holds one file in memory.
 const FILE_BYTES: u64 = 8 * 1_024 * 1_024;
@@ -470,12 +470,6 @@ impl Store {
             self.agenda.note_change(uid);
         }
         true
-    }
-
-    pub(crate) fn states(&self, now: Millis) -> HashMap<IngestorUid, HistoryState> {
-        let state = |(uid, files): (&IngestorUid, &IngestorFiles)| (uid.clone(), files.state(now));
-        let kept = self.ingestors.iter().filter(|(_, files)| !files.is_removed);
-        kept.map(state).collect()
     }
 
     /// Returns the time from which all events of an Ingestor are there.

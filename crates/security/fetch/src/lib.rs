@@ -53,39 +53,24 @@ impl Default for Options {
     }
 }
 
+/// What a resolver is asked.
+#[derive(Clone, Copy, Debug)]
+pub struct Query<'a> {
+    /// The lookup counts against this namespace's share of those under way.
+    pub namespace: &'a str,
+    pub host: &'a str,
+    pub port: u16,
+    /// What the caller can use while DNS fails.
+    pub fallback: Fallback,
+}
+
 /// Finds the way to a host.
 pub trait Resolve: Send + Sync + fmt::Debug + 'static {
-    fn resolve<'a>(
-        &'a self,
-        host: &'a str,
-        port: u16,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
-
-    /// Like [`Resolve::resolve`], within the share that a namespace has of the lookups under way.
-    fn resolve_for<'a>(
-        &'a self,
-        _namespace: &'a str,
-        host: &'a str,
-        port: u16,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.resolve(host, port)
-    }
-
-    /// Like [`Resolve::resolve_for`], for a caller that says what it can use while DNS fails.
-    fn resolve_or_fall_back<'a>(
-        &'a self,
-        namespace: &'a str,
-        host: &'a str,
-        port: u16,
-        _fallback: Fallback,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.resolve_for(namespace, host, port)
-    }
+    /// Returns the addresses of a host.
+    fn resolve<'a>(&'a self, query: Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>>;
 
     /// Returns the proxy through which public hosts are reached.
-    fn proxy(&self) -> Option<&Proxy> {
-        None
-    }
+    fn proxy(&self) -> Option<&Proxy>;
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -102,30 +87,13 @@ impl SystemResolver {
 }
 
 impl Resolve for SystemResolver {
-    fn resolve<'a>(
-        &'a self,
-        host: &'a str,
-        port: u16,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.resolve_for("", host, port)
-    }
-
-    fn resolve_for<'a>(
-        &'a self,
-        namespace: &'a str,
-        host: &'a str,
-        port: u16,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.resolve_or_fall_back(namespace, host, port, Fallback::default())
-    }
-
-    fn resolve_or_fall_back<'a>(
-        &'a self,
-        namespace: &'a str,
-        host: &'a str,
-        port: u16,
-        fallback: Fallback,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+    fn resolve<'a>(&'a self, query: Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        let Query {
+            namespace,
+            host,
+            port,
+            fallback,
+        } = query;
         Box::pin(async move {
             if let Ok(ip) = host.parse() {
                 return Ok(vec![SocketAddr::new(ip, port)]);
@@ -139,6 +107,10 @@ impl Resolve for SystemResolver {
             Ok(addresses)
         })
     }
+
+    fn proxy(&self) -> Option<&Proxy> {
+        None
+    }
 }
 
 /// DNS resolver that finds no host, for a process that must not send requests.
@@ -146,9 +118,13 @@ impl Resolve for SystemResolver {
 pub struct NullResolver;
 
 impl Resolve for NullResolver {
-    fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+    fn resolve<'a>(&'a self, _: Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         let refused = io::Error::new(io::ErrorKind::NotFound, "this process asks nobody");
         Box::pin(std::future::ready(Err(refused)))
+    }
+
+    fn proxy(&self) -> Option<&Proxy> {
+        None
     }
 }
 

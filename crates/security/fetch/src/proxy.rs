@@ -9,7 +9,7 @@ use hyper_util::client::legacy::connect::{HttpConnector, proxy::Tunnel};
 use tokio::net::TcpStream;
 use tower::ServiceExt as _;
 
-use crate::{Fallback, Resolve, target::Target};
+use crate::{Query, Resolve, target::Target};
 
 /// Behind a proxy, DNS often doesn't answer for public names. The request then still needs time.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -49,33 +49,8 @@ impl Proxy {
 }
 
 impl Resolve for Proxy {
-    fn resolve<'a>(
-        &'a self,
-        host: &'a str,
-        port: u16,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.resolve_for("", host, port)
-    }
-
-    fn resolve_for<'a>(
-        &'a self,
-        namespace: &'a str,
-        host: &'a str,
-        port: u16,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        self.resolve_or_fall_back(namespace, host, port, Fallback::default())
-    }
-
-    fn resolve_or_fall_back<'a>(
-        &'a self,
-        namespace: &'a str,
-        host: &'a str,
-        port: u16,
-        fallback: Fallback,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        let resolving = self
-            .resolver
-            .resolve_or_fall_back(namespace, host, port, fallback);
+    fn resolve<'a>(&'a self, query: Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        let resolving = self.resolver.resolve(query);
         Box::pin(async move { tokio::time::timeout(RESOLVE_TIMEOUT, resolving).await? })
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
-use base::disk::{Disk, DiskFile};
+use base::disk::{Disk, DiskFile, Properties};
 
 use crate::{
     cache::Area,
@@ -24,7 +24,6 @@ impl StoredDisk {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl Disk for StoredDisk {
     fn list(&self) -> io::Result<Vec<String>> {
         let _entered = self.volume.enter()?;
@@ -83,20 +82,13 @@ impl Disk for StoredDisk {
         self.volume.journal_cache.free_bytes()
     }
 
-    fn keeps_order(&self) -> bool {
-        true
-    }
-
-    fn allows_id_files(&self) -> bool {
-        true
-    }
-
-    fn compresses_bodies(&self) -> bool {
-        self.volume.encoding == Encoding::Lz4
-    }
-
-    fn has_costly_syncs(&self) -> bool {
-        true
+    fn properties(&self) -> Properties {
+        Properties {
+            has_costly_syncs: true,
+            keeps_order: true,
+            allows_id_files: true,
+            compresses_bodies: self.volume.encoding == Encoding::Lz4,
+        }
     }
 }
 
@@ -106,7 +98,6 @@ struct StoredDiskFile {
     file: OpenFile,
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl DiskFile for StoredDiskFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let (volume, meta) = (&self.disk.volume, &self.file.node.meta);

@@ -58,9 +58,7 @@ pub(crate) trait Objects: Send + Sync + 'static {
     fn list(&self, folder: &str) -> Request<'_, Vec<Listed>>;
     fn delete(&self, names: &[String]) -> Request<'_, ()>;
     /// Returns whether the response to the last write has shown that a deletion leaves the object's bytes.
-    fn keeps_versions(&self) -> bool {
-        false
-    }
+    fn keeps_versions(&self) -> bool;
 }
 
 pub(crate) struct Prefixed {

@@ -139,6 +139,10 @@ impl Objects for Connection {
         }
         self.exchange(("", None), self.objects.delete(names), |()| 0)
     }
+
+    fn keeps_versions(&self) -> bool {
+        self.objects.keeps_versions()
+    }
 }
 
 /// The caches of one gateway, by journal and area. One that is set aside is kept under `NEW-NAME REASON`.

@@ -36,6 +36,10 @@ impl Clock for Cluster {
     fn instant(&self) -> Instant {
         self.started + *self.elapsed.lock()
     }
+
+    fn own(&self) -> Millis {
+        self.now()
+    }
 }
 
 impl Cluster {

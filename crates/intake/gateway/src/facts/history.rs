@@ -6,13 +6,8 @@ use super::StatusTable;
 use base::IngestorUid;
 use journal::facts::HistoryState;
 
-#[deny(clippy::missing_trait_methods)]
 impl history::IngestorTable for StatusTable {
-    fn set_history_states(&self, states: HashMap<IngestorUid, HistoryState>) {
-        self.replace(|data| &mut data.histories, states);
-    }
-
-    fn update_history_states(&self, changed: HashMap<IngestorUid, Option<HistoryState>>) -> bool {
+    fn update_history_states(&self, changed: HashMap<IngestorUid, Option<HistoryState>>) {
         let has_changed = self
             .state
             .write()
@@ -20,7 +15,6 @@ impl history::IngestorTable for StatusTable {
         if has_changed {
             self.notify_change();
         }
-        true
     }
 
     fn publishers_namespace(&self, subscriber: &IngestorUid) -> Option<String> {

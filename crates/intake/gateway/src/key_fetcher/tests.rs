@@ -21,12 +21,16 @@ struct Failing {
 }
 
 impl fetch::Resolve for Failing {
-    fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+    fn resolve<'a>(&'a self, _: fetch::Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         self.asked.fetch_add(1, Ordering::Relaxed);
         if self.silent {
             return std::future::pending().boxed();
         }
         std::future::ready(Err(io::Error::other("planted"))).boxed()
+    }
+
+    fn proxy(&self) -> Option<&fetch::Proxy> {
+        None
     }
 }
 

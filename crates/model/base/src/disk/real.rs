@@ -3,6 +3,7 @@
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
     io,
+    ops::Range,
     os::unix::fs::{FileExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
     sync::Arc,
@@ -11,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use rustix::{fs::FallocateFlags, io::Errno};
 
-use super::{Disk, DiskFile, make_dir};
+use super::{Disk, DiskFile, Properties, make_dir};
 
 /// A directory that only this process may use: a lock file keeps other processes out.
 #[derive(Debug)]
@@ -126,6 +127,14 @@ impl Disk for RealDisk {
     fn release(&self) {
         drop(self.lock.lock().take());
     }
+
+    fn wait_for_turn(&self) {}
+
+    fn prefetch(&self, _: &[(&str, Range<u64>)]) {}
+
+    fn properties(&self) -> Properties {
+        Properties::LOCAL
+    }
 }
 
 #[derive(Debug)]
@@ -163,5 +172,9 @@ impl DiskFile for RealFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.0.metadata()?.len())
+    }
+
+    fn bytes_rewritten_by_append(&self) -> u64 {
+        0
     }
 }

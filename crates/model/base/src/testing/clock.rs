@@ -55,6 +55,10 @@ impl Clock for ManualClock {
     fn instant(&self) -> Instant {
         self.state.lock().instant
     }
+
+    fn own(&self) -> Millis {
+        self.now()
+    }
 }
 
 /// A clock that follows tokio's. Paused, it jumps to the next timer, so a test of hours is instant and deterministic.
@@ -90,5 +94,9 @@ impl Clock for RuntimeClock {
     )]
     fn instant(&self) -> Instant {
         tokio::time::Instant::now().into_std()
+    }
+
+    fn own(&self) -> Millis {
+        self.now()
     }
 }

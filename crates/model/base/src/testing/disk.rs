@@ -7,13 +7,13 @@
 
 mod changes;
 
-use std::{collections::BTreeMap, io, sync::Arc};
+use std::{collections::BTreeMap, io, ops::Range, sync::Arc};
 
 use parking_lot::Mutex;
 
 use self::changes::{DirChange, File, PendingWrite};
 use super::seeded::Seeded;
-use crate::disk::{Disk, DiskFile};
+use crate::disk::{Disk, DiskFile, Properties};
 
 /// Faults that a [`SimDisk`] simulates.
 #[derive(Clone, Copy, Debug, Default)]
@@ -44,9 +44,7 @@ pub struct SimDisk {
 struct SimState {
     rng: Seeded,
     faults: Faults,
-    has_costly_syncs: bool,
-    allows_id_files: bool,
-    compresses_bodies: bool,
+    properties: Properties,
     operations: u64,
     /// Number of simulated power cuts so far. A file handle that was opened before the last one fails.
     power_cuts: u64,
@@ -65,9 +63,7 @@ impl SimDisk {
         let sim = SimState {
             rng: Seeded::new(seed),
             faults: Faults::default(),
-            has_costly_syncs: false,
-            allows_id_files: false,
-            compresses_bodies: false,
+            properties: Properties::LOCAL,
             operations: 0,
             power_cuts: 0,
             file_ids: BTreeMap::new(),
@@ -84,21 +80,21 @@ impl SimDisk {
     /// Makes a journal on this disk defer its marks, as it does with a store.
     #[must_use]
     pub fn with_costly_syncs(self, has_costly_syncs: bool) -> Self {
-        self.sim.lock().has_costly_syncs = has_costly_syncs;
+        self.sim.lock().properties.has_costly_syncs = has_costly_syncs;
         self
     }
 
     /// Lets a journal on this disk write id files, as it does in a store of format 2.
     #[must_use]
     pub fn with_id_files(self, allows_id_files: bool) -> Self {
-        self.sim.lock().allows_id_files = allows_id_files;
+        self.sim.lock().properties.allows_id_files = allows_id_files;
         self
     }
 
     /// Makes a journal that is opened on this disk compress bodies.
     #[must_use]
     pub fn with_compressed_bodies(self, compresses_bodies: bool) -> Self {
-        self.sim.lock().compresses_bodies = compresses_bodies;
+        self.sim.lock().properties.compresses_bodies = compresses_bodies;
         self
     }
 
@@ -234,16 +230,8 @@ fn to_usize(len: u64) -> usize {
 }
 
 impl Disk for SimDisk {
-    fn has_costly_syncs(&self) -> bool {
-        self.sim.lock().has_costly_syncs
-    }
-
-    fn allows_id_files(&self) -> bool {
-        self.sim.lock().allows_id_files
-    }
-
-    fn compresses_bodies(&self) -> bool {
-        self.sim.lock().compresses_bodies
+    fn properties(&self) -> Properties {
+        self.sim.lock().properties
     }
 
     fn free_bytes(&self) -> Option<u64> {
@@ -335,6 +323,12 @@ impl Disk for SimDisk {
         }
         Ok(())
     }
+
+    fn release(&self) {}
+
+    fn wait_for_turn(&self) {}
+
+    fn prefetch(&self, _: &[(&str, Range<u64>)]) {}
 }
 
 #[derive(Debug)]
@@ -440,5 +434,9 @@ impl DiskFile for SimFile {
         self.run_operation(|sim, id| {
             Ok(u64::try_from(sim.file(id)?.visible.len()).unwrap_or(u64::MAX))
         })
+    }
+
+    fn bytes_rewritten_by_append(&self) -> u64 {
+        0
     }
 }

@@ -1,9 +1,9 @@
 //! A simulated disk on which a test decides what becomes of each sync of a file.
 
-use std::{fmt, io, sync::Arc};
+use std::{fmt, io, ops::Range, sync::Arc};
 
 use crate::{
-    disk::{Disk, DiskFile},
+    disk::{Disk, DiskFile, Properties},
     testing::disk::SimDisk,
 };
 
@@ -11,10 +11,6 @@ use crate::{
 pub trait SyncHook: fmt::Debug + Send + Sync + 'static {
     /// Lets a sync of a file go on, delays it, or lets it fail.
     fn sync(&self) -> io::Result<()>;
-
-    fn is_costly(&self) -> bool {
-        false
-    }
 }
 
 /// A file, or a whole disk, whose syncs go through `syncs`.
@@ -51,8 +47,20 @@ impl<S: SyncHook> Disk for Hooked<SimDisk, S> {
     fn sync_dir(&self) -> io::Result<()> {
         self.inner.sync_dir()
     }
-    fn has_costly_syncs(&self) -> bool {
-        self.syncs.is_costly()
+    fn release(&self) {
+        self.inner.release();
+    }
+    fn wait_for_turn(&self) {
+        self.inner.wait_for_turn();
+    }
+    fn free_bytes(&self) -> Option<u64> {
+        self.inner.free_bytes()
+    }
+    fn prefetch(&self, parts: &[(&str, Range<u64>)]) {
+        self.inner.prefetch(parts);
+    }
+    fn properties(&self) -> Properties {
+        self.inner.properties()
     }
 }
 
@@ -72,5 +80,8 @@ impl<S: SyncHook> DiskFile for Hooked<Arc<dyn DiskFile>, S> {
     }
     fn len(&self) -> io::Result<u64> {
         self.inner.len()
+    }
+    fn bytes_rewritten_by_append(&self) -> u64 {
+        self.inner.bytes_rewritten_by_append()
     }
 }

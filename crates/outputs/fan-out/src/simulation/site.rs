@@ -48,6 +48,10 @@ impl Clock for JumpingClock {
     fn instant(&self) -> Instant {
         self.0.instant()
     }
+
+    fn own(&self) -> Millis {
+        self.now()
+    }
 }
 
 pub(super) struct Site {

@@ -82,4 +82,12 @@ impl Store {
         };
         changed.into_iter().map(with_state).collect()
     }
+
+    /// Returns the states of all histories.
+    #[cfg(test)]
+    pub(crate) fn states(&self, now: Millis) -> HashMap<IngestorUid, HistoryState> {
+        let kept = self.ingestors.iter().filter(|(_, files)| !files.is_removed);
+        kept.map(|(uid, files)| (uid.clone(), files.state(now)))
+            .collect()
+    }
 }

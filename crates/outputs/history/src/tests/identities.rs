@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use super::*;
 use crate::Removal;
 use api::decision::Identity;
-use base::disk::DiskFile;
+use base::disk::{DiskFile, Properties};
 
 /// Answers as the disk of a stored journal does, and reports what is prefetched.
 #[derive(Debug)]
@@ -35,8 +35,20 @@ impl Disk for RemoteDisk {
     fn sync_dir(&self) -> io::Result<()> {
         self.inner.sync_dir()
     }
-    fn keeps_order(&self) -> bool {
-        true
+    fn release(&self) {
+        self.inner.release();
+    }
+    fn wait_for_turn(&self) {
+        self.inner.wait_for_turn();
+    }
+    fn free_bytes(&self) -> Option<u64> {
+        self.inner.free_bytes()
+    }
+    fn properties(&self) -> Properties {
+        Properties {
+            keeps_order: true,
+            ..self.inner.properties()
+        }
     }
     fn prefetch(&self, parts: &[(&str, Range<u64>)]) {
         let names = parts.iter().map(|(name, _)| name.to_string());

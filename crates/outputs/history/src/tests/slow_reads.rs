@@ -21,6 +21,10 @@ impl Clock for JumpingClock {
         }
         instant
     }
+
+    fn own(&self) -> Millis {
+        self.0.own()
+    }
 }
 
 #[test]

@@ -247,8 +247,15 @@ mod tests {
     struct FixedAddress(SocketAddr);
 
     impl Resolve for FixedAddress {
-        fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        fn resolve<'a>(
+            &'a self,
+            _: fetch::Query<'a>,
+        ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
             Box::pin(async { Ok(vec![self.0]) })
+        }
+
+        fn proxy(&self) -> Option<&fetch::Proxy> {
+            None
         }
     }
 

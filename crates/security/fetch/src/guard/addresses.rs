@@ -8,7 +8,7 @@ use std::{
 use ipnet::IpNet;
 
 use super::SsrfGuard;
-use crate::{Error, Fallback, KeepAlive, address, connection::Replacement, target::Target};
+use crate::{Error, Fallback, KeepAlive, Query, address, connection::Replacement, target::Target};
 
 /// Metadata services outside link-local ranges: EC2's, EKS Pod Identity's, Google's and Alibaba's. They are always refused.
 const METADATA_ADDRESSES: [IpAddr; 4] = [
@@ -66,8 +66,13 @@ impl SsrfGuard {
         let found: Result<Vec<SocketAddr>, _> = if let Some(known) = &self.known_addresses {
             Ok(known.iter().map(|ip| SocketAddr::new(*ip, port)).collect())
         } else {
-            let resolving = resolver.resolve_or_fall_back(&self.namespace, &host, port, fallback);
-            resolving.await
+            let query = Query {
+                namespace: &self.namespace,
+                host: &host,
+                port,
+                fallback,
+            };
+            resolver.resolve(query).await
         };
         let mut addresses = match found {
             Ok(addresses) => addresses,

@@ -15,7 +15,7 @@ use tokio::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::{Fallback, NullResolver, Resolve};
+use crate::{NullResolver, Query, Resolve};
 
 const HOST: &str = "keys.example.test";
 
@@ -39,9 +39,13 @@ impl FixedResolver {
 }
 
 impl Resolve for FixedResolver {
-    fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+    fn resolve<'a>(&'a self, _: Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
         self.lookups.fetch_add(1, Ordering::Relaxed);
         Box::pin(std::future::ready(Ok(vec![self.address])))
+    }
+
+    fn proxy(&self) -> Option<&Proxy> {
+        None
     }
 }
 
@@ -341,9 +345,13 @@ async fn proxy_gets_no_name_with_a_refused_address_among_others() {
     #[derive(Debug)]
     struct Mixed;
     impl Resolve for Mixed {
-        fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        fn resolve<'a>(&'a self, _: Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
             let addresses = [[127, 0, 0, 1], [127, 0, 0, 2]].map(|ip| (ip, 1).into());
             Box::pin(std::future::ready(Ok(addresses.to_vec())))
+        }
+
+        fn proxy(&self) -> Option<&Proxy> {
+            None
         }
     }
     let world = World::new().await;
@@ -398,25 +406,19 @@ async fn a_confined_client_reaches_only_the_networks_of_the_request() {
 struct Outage(SocketAddr);
 
 impl Resolve for Outage {
-    fn resolve<'a>(&'a self, _: &'a str, _: u16) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        Box::pin(std::future::ready(Err(io::Error::other("Try again"))))
-    }
-
-    fn resolve_or_fall_back<'a>(
-        &'a self,
-        _: &'a str,
-        host: &'a str,
-        port: u16,
-        fallback: Fallback,
-    ) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
-        if fallback.connected_to.is_some() {
+    fn resolve<'a>(&'a self, query: Query<'a>) -> BoxFuture<'a, io::Result<Vec<SocketAddr>>> {
+        if query.fallback.connected_to.is_some() {
             let keep = io::Error::from(io::ErrorKind::WouldBlock);
             return Box::pin(std::future::ready(Err(keep)));
         }
-        if fallback.verifies_name {
+        if query.fallback.verifies_name {
             return Box::pin(std::future::ready(Ok(vec![self.0])));
         }
-        self.resolve(host, port)
+        Box::pin(std::future::ready(Err(io::Error::other("Try again"))))
+    }
+
+    fn proxy(&self) -> Option<&Proxy> {
+        None
     }
 }
 

@@ -136,7 +136,7 @@ impl Engine {
         recovered: Recovered,
     ) -> Self {
         let now = clock.now();
-        let compresses_bodies = disk.compresses_bodies();
+        let compresses_bodies = disk.properties().compresses_bodies;
         let segment_format = if compresses_bodies {
             format::COMPRESSED_FORMAT
         } else if planted!(SegmentForgetsItsFormat) {

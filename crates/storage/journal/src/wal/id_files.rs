@@ -70,7 +70,7 @@ impl Wal {
 impl Engine {
     pub(super) fn may_file_ids(&self, writer: &WriterState, now: Millis) -> bool {
         let has_rested = |failed_at| now.since(failed_at) >= REST_AFTER_FAILURE;
-        self.disk.allows_id_files()
+        self.disk.properties().allows_id_files
             && writer.id_files.failed_at.is_none_or(has_rested)
             && !planted!(IdsAreCopiedAgain)
     }
@@ -139,7 +139,7 @@ impl Engine {
 
     /// In a store, a sync would be a commit for which all senders wait.
     fn order_before_removals(&self, file: &dyn DiskFile) -> io::Result<()> {
-        if self.disk.keeps_order() || planted!(IdsAreUnsynced) {
+        if self.disk.properties().keeps_order || planted!(IdsAreUnsynced) {
             return Ok(());
         }
         file.sync()?;

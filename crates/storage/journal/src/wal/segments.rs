@@ -200,7 +200,7 @@ impl Engine {
         now: Millis,
     ) -> bool {
         let name = format::file_name(id);
-        let ordered = if self.disk.keeps_order() {
+        let ordered = if self.disk.properties().keeps_order {
             Ok(())
         } else {
             self.sync_removals(writer)

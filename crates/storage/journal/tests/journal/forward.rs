@@ -14,7 +14,6 @@ use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
 use base::{
     Bucket, Event, IngestorUid, Letter, Position, SpecDigest, assert_matches,
-    disk::Disk,
     mistakes::Mistakes,
     testing::{
         disk::{Faults, SimDisk},
@@ -76,10 +75,7 @@ struct Stepped {
 
 impl Stepped {
     fn open(disk: &SimDisk, options: Options) -> Self {
-        Self::open_on(Arc::new(disk.clone()), options)
-    }
-
-    fn open_on(disk: Arc<dyn Disk>, options: Options) -> Self {
+        let disk = Arc::new(disk.clone());
         let wal = Wal::open_manual(disk, options, Arc::new(clock()), 7).unwrap();
         let journal = Self {
             queues: wal.forward_queues().unwrap(),

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use fetch::{Fallback, Resolve as _, SystemResolver};
+use fetch::{Fallback, Query, Resolve as _, SystemResolver};
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use reqwest::dns::{Addrs, Name, Resolving};
@@ -55,16 +55,26 @@ impl Names {
         let fallback = self.fallback(host);
         let host = host.trim_matches(['[', ']']).to_owned();
         Box::pin(async move {
-            let lookup = SystemResolver.resolve_or_fall_back(SHARE, &host, 0, fallback);
+            let lookup = SystemResolver.resolve(query(&host, fallback));
             let addresses: Addrs = Box::new(lookup.await?.into_iter());
             Ok(addresses)
         })
     }
 }
 
+const fn query(host: &str, fallback: Fallback) -> Query<'_> {
+    Query {
+        namespace: SHARE,
+        host,
+        port: 0,
+        fallback,
+    }
+}
+
 /// Starts a lookup. Its thread records the answer although nobody waits for it.
 pub(super) fn renew(host: &str) {
-    let lookup = SystemResolver.resolve_for(SHARE, host.trim_matches(['[', ']']), 0);
+    let host = host.trim_matches(['[', ']']);
+    let lookup = SystemResolver.resolve(query(host, Fallback::default()));
     drop(lookup.now_or_never());
 }
 

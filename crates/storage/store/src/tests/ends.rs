@@ -67,7 +67,11 @@ async fn bodies_are_compressed_unless_compression_is_off() {
         let pod = fleet.start_with("g0", empty(), KEY, |it| it.compresses = compresses);
         until(&fleet, 30, || pod.serves("g0")).await;
         assert_eq!(
-            journal(&pod).journal.journal_disk.compresses_bodies(),
+            journal(&pod)
+                .journal
+                .journal_disk
+                .properties()
+                .compresses_bodies,
             compresses
         );
     }

@@ -390,4 +390,8 @@ impl Objects for Link {
         let names = names.to_vec();
         self.request(true, move |store| store.delete(&names))
     }
+
+    fn keeps_versions(&self) -> bool {
+        false
+    }
 }

@@ -55,7 +55,7 @@ impl IngestorFiles {
         let file = folder.disk.open(&name)?;
         let json = serde_json::to_vec(&identity)?;
         // In a store, a read costs a request. No write tears there, and the file's name determines its content.
-        let is_trusted = folder.disk.keeps_order() && file.len()? == json.len() as u64;
+        let is_trusted = folder.disk.properties().keeps_order && file.len()? == json.len() as u64;
         if !is_trusted && self.read_identity(folder) != identity.as_ref() {
             // No sync: the next start writes it again, and an erasure names a history that lacks it.
             file.write_at(0, &json)?;

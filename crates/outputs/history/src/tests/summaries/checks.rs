@@ -28,6 +28,10 @@ impl Clock for HastyClock {
         self.0.advance(self.1);
         self.0.instant()
     }
+
+    fn own(&self) -> Millis {
+        self.0.own()
+    }
 }
 
 impl World {

@@ -29,7 +29,7 @@ impl Engine {
         deferral: Duration,
         write: impl FnOnce(Urgency) -> F,
     ) -> F::Output {
-        if deferral.is_zero() || !self.disk.has_costly_syncs() {
+        if deferral.is_zero() || !self.disk.properties().has_costly_syncs {
             return write(Urgency::AtOnce).await;
         }
         let mut writing = pin!(write(Urgency::Deferred));

@@ -1,14 +1,8 @@
 //! Tests that the mark of a delivery waits for another commit, if syncs are costly.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use base::{
-    Letter,
-    testing::{
-        disk::SimDisk,
-        sync_hook::{Hooked, SyncHook},
-    },
-};
+use base::{Letter, testing::disk::SimDisk};
 use futures::{FutureExt as _, future::BoxFuture};
 use zen_fabric_journal::{Journal as _, SubscriptionError, testing::events::accepted};
 
@@ -16,25 +10,11 @@ use super::{Stepped, ids, options};
 
 const DEFERRAL: Duration = Duration::from_secs(1);
 
-#[derive(Debug)]
-struct Costly;
-
-impl SyncHook for Costly {
-    fn sync(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn is_costly(&self) -> bool {
-        true
-    }
-}
-
 type Marking = BoxFuture<'static, Result<(), SubscriptionError>>;
 
 /// Returns a journal with one event, whose mark for `billing` is staged and has started no commit.
 fn with_deferred_mark(disk: &SimDisk) -> (Stepped, Marking) {
-    let (inner, syncs) = (disk.clone(), Arc::new(Costly));
-    let journal = Stepped::open_on(Arc::new(Hooked { inner, syncs }), options());
+    let journal = Stepped::open(&disk.clone().with_costly_syncs(true), options());
     accepted(journal.append(1, 10));
     let (queues, [_, billing, _]) = (Arc::clone(&journal.queues), ids());
     let sent = journal.positions(&billing);
