@@ -426,6 +426,110 @@ fn files_stay_short() {
     assert!(long.is_empty(), "over 500 lines: {:?}", long.keys());
 }
 
+/// Returns the methods with a default in the traits of a formatted source file, each as its line and its whole text.
+fn trait_defaults(text: &str) -> Vec<(usize, String)> {
+    let mut defaults = Vec::new();
+    let mut lines = code(text).map(|(n, line)| (n, line.trim_end()));
+    while let Some((_, line)) = lines.next() {
+        let mut words = line.split_whitespace();
+        let keyword = words.find(|word| !word.starts_with("pub") && *word != "unsafe");
+        if keyword != Some("trait") || line.ends_with('}') {
+            continue;
+        }
+        let indent = &line[..line.len() - line.trim_start().len()];
+        let mut method: Option<(usize, String)> = None;
+        for (n, line) in lines.by_ref() {
+            let inner = line.strip_prefix(indent).unwrap_or(line);
+            if inner == "}" || inner == "{}" {
+                break;
+            }
+            if method.is_none() && line.split_whitespace().any(|word| word == "fn") {
+                method = Some((n, String::new()));
+            }
+            let Some((_, text)) = &mut method else {
+                continue;
+            };
+            text.extend([line.trim(), " "]);
+            let is_open = text.matches('{').count() > text.matches('}').count();
+            if !is_open && line.ends_with([';', '}']) {
+                defaults.extend(method.take().filter(|_| line.ends_with('}')));
+            }
+        }
+    }
+    defaults
+}
+
+/// Returns `LINE: NAME` for each default of a trait's method that does nothing: it drops an argument, or it answers
+/// without asking the implementation or an argument. An unused argument begins with `_`, or the compiler warns.
+fn idle_defaults(text: &str) -> Vec<String> {
+    fn words(text: &str) -> impl Iterator<Item = &str> {
+        text.split(|it: char| !it.is_alphanumeric() && it != '_')
+    }
+    let mut idle = Vec::new();
+    for (line, method) in trait_defaults(text) {
+        let (signature, body) = method.split_once('{').unwrap();
+        let mut before_colons: Vec<_> = signature.split(": ").collect();
+        before_colons.pop();
+        let arguments = before_colons.into_iter().filter_map(|it| words(it).last());
+        let arguments: Vec<_> = arguments.collect();
+        let is_input = |word: &str| ["self", "Self"].contains(&word) || arguments.contains(&word);
+        if arguments.iter().any(|it| it.starts_with('_')) || !words(body).any(is_input) {
+            let name = words(signature).skip_while(|word| *word != "fn").nth(1);
+            idle.push(format!("{line}: {}", name.unwrap()));
+        }
+    }
+    idle
+}
+
+/// A wrapper that forgets to pass such a method on compiles, and silently turns a feature off.
+#[test]
+fn no_trait_has_a_default_that_does_nothing() {
+    let mut idle = Vec::new();
+    for (file, text) in product_sources() {
+        idle.extend(idle_defaults(&text).iter().map(|it| format!("{file}:{it}")));
+    }
+    assert!(
+        idle.is_empty(),
+        "these defaults do nothing; make the methods required:\n{}",
+        idle.join("\n")
+    );
+}
+
+#[test]
+fn idle_defaults_are_found() {
+    let found = |method: &str| {
+        let required = "    fn len(&self) -> u64;";
+        let other = "impl Disk for Real {\n    fn release(&self) {}\n}";
+        idle_defaults(&format!(
+            "pub(crate) trait Disk: Send {{\n{required}\n    {method}\n{required}\n}}\n{other}\n"
+        ))
+    };
+    assert_eq!(found("fn f(&self) {}"), ["3: f"]);
+    for body in [
+        "None",
+        "false",
+        "true",
+        "0",
+        "Vec::new()",
+        "Ok(())",
+        "Default::default()",
+        "async { Ok(()) }.boxed()",
+        "let why = \"unsupported\";\n        Err(why.into())",
+    ] {
+        let method = format!("fn f(&self) -> T {{\n        {body}\n    }}");
+        assert_eq!(found(&method), ["3: f"], "{body}");
+    }
+    let dropping = "fn f<'a>(\n        &self,\n        _terms: Terms,\n    ) -> u64 {\n        self.len()\n    }";
+    assert_eq!(found(dropping), ["3: f"]);
+    for fine in [
+        "fn f(&self, parts: &[u8; 4]);",
+        "fn f(&self) -> bool {\n        self.len() == 0\n    }",
+        "fn f(bytes: u64) -> u64 {\n        bytes * 2\n    }",
+    ] {
+        assert!(found(fine).is_empty(), "{fine}");
+    }
+}
+
 /// The committed code that `make proto` generates matches the `.proto` files.
 #[test]
 fn generated_code_matches_proto() {
