@@ -3,7 +3,6 @@
 use std::{net::SocketAddr, path::Path, sync::Arc, time::Duration};
 
 use kube::Client;
-use tokio::sync::watch;
 
 use super::{
     base::ProcessContext,
@@ -15,7 +14,7 @@ use super::{
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use config::{Bytes, Config};
 use gateway::{Gateway, Surroundings, final_marks::FinalMarks, journals::JournalChoice};
-use journal::{Journal as _, Local, outgoing::StoredObservations, wal::Wal};
+use journal::{Journal as _, Local, wal::Wal};
 use lifecycle::{Environment, OpenError, ServedJournal, ThreadOpener};
 use ops::{admin::token::Token, shutdown::Draining};
 use remote::server::{
@@ -37,8 +36,6 @@ pub(super) struct Ingress {
     pub(super) fleet_view: Arc<page::Fleet>,
     /// Statuses of Ingestors, Destinations and rules, which the web page shows.
     pub(super) health: Arc<page::HealthReader>,
-    /// Number of Observations that a core has last reported, which the web page shows.
-    pub(super) observation_count: watch::Sender<StoredObservations>,
     pub(super) client: Client,
     /// Set in `dev`, where `client` is the user's own: the flags with which commands reach the same cluster.
     pub(super) cluster_flags: Option<Vec<String>>,
@@ -169,7 +166,6 @@ impl Ingress {
             final_marks,
             fleet_view: Arc::new(page::Fleet::new(left_store)),
             health,
-            observation_count: watch::Sender::default(),
             client,
             cluster_flags: None,
             clock: Arc::clone(&base.clock),

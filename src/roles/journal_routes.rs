@@ -53,7 +53,7 @@ impl JournalRoutes {
     }
 
     /// Returns the in-process handle through which cores use this journal. They read it and its state of each
-    /// Ingestor (`facts`), and report the number of stored Observations. Until it closes, they can also store events in
+    /// Ingestor (`facts`). Until it closes, they can also store events in
     /// it, and deliver to Destinations through the gateway's client (`sender`).
     pub(super) fn source(&self, ingress: &Ingress) -> Local {
         Local::new(
@@ -63,7 +63,6 @@ impl JournalRoutes {
         .until(self.journal.handle.closing())
         .sending(ingress.gateway.sender())
         .pacing(self.journal.handle.paced())
-        .reporting_to(ingress.observation_count.clone())
     }
 
     /// Returns the gRPC service of this journal's `source`.

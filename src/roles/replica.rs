@@ -322,7 +322,7 @@ async fn warn_without_admission_policy(client: Client) {
                 return;
             }
             Err(failure) if matches!(failure.cause.code(), Some(401 | 403)) => {
-                // An older release's RBAC role can't read policies. `zen-fabric check` can, with its user's rights.
+                // The core's role may not allow it to read policies. `zen-fabric check` can, with its user's rights.
                 debug!(%failure, "it isn't known whether the admission policy is there");
                 return;
             }

@@ -29,6 +29,13 @@ fn files_match_the_program() {
     }
 }
 
+/// A core of 0.7.0 still makes this call, and ignores its failure. buf's own exceptions would cover the whole file.
+const DELETED_ON_PURPOSE: [&str; 3] = [
+    r#"Previously present message "ReportStoredRequest" was deleted from file."#,
+    r#"Previously present message "ReportStoredResponse" was deleted from file."#,
+    r#"Previously present RPC "ReportStored" on service "Journal" was deleted."#,
+];
+
 #[test]
 #[ignore = "needs buf: make test-ignored"]
 fn messages_stay_as_they_were_released() {
@@ -36,13 +43,17 @@ fn messages_stay_as_they_were_released() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(buf.join("node_modules/.bin/buf"));
     command
-        .arg("breaking")
+        .args(["breaking", "--error-format", "json"])
         .arg(root().join("proto"))
         .arg("--against")
         .arg(root().join("contracts/released/proto"))
         .current_dir(dir.path())
         .env("BUF_CACHE_DIR", dir.path().join("cache"));
-    stdout_of(&mut command);
+    let output = command.output().unwrap();
+    let findings = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
+    let messages: Vec<_> = findings.map(|it| it.unwrap()["message"].clone()).collect();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(messages, DELETED_ON_PURPOSE, "{errors}");
 }
 
 /// Returns an OpenAPI document with one response of this schema, since the program oasdiff compares only whole

@@ -54,11 +54,6 @@ pub(crate) trait Interceptor: fmt::Debug + Send + Sync + 'static {
     fn gateway(&self) -> Option<Arc<str>> {
         None
     }
-
-    /// Returns whether the gateway is of an earlier release, which accepts events only from webhooks, not from watches.
-    fn is_old(&self) -> bool {
-        false
-    }
 }
 
 #[derive(Debug)]
@@ -119,9 +114,6 @@ impl Source for InterceptedSource {
     }
     fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         async move {
-            if self.interceptor.is_old() {
-                return Err(BatchError::Unsupported);
-            }
             let passed = self.interceptor.pass(Call::Append).await;
             passed.map_err(|error| BatchError::Unreachable(error.to_string()))?;
             self.source.append(batch).await

@@ -5,11 +5,7 @@ use std::sync::Arc;
 use super::Replica;
 use engine::start::JournalRole;
 use peer::Credentials;
-use remote::{
-    client::Remote,
-    contacts::Contacts,
-    resolve::{self, RemoteChange},
-};
+use remote::{client::Remote, contacts::Contacts, resolve};
 
 impl Replica {
     /// Follows the gateways that these entries (`host:port`) name.
@@ -20,12 +16,7 @@ impl Replica {
     ) -> Arc<Contacts> {
         let network = Arc::new(resolve::Peers::new(credentials));
         let contacts = Arc::<Contacts>::default();
-        let mut changes = resolve::follow_with_contacts::<RemoteChange>(
-            entries,
-            network,
-            Arc::clone(&contacts),
-            &self.tasks,
-        );
+        let mut changes = resolve::follow(entries, network, Arc::clone(&contacts), &self.tasks);
         let engine = self.engine.clone();
         self.tasks.spawn("replica: logs", async move {
             while let Some(change) = changes.recv().await {

@@ -39,8 +39,6 @@ pub(super) struct Link {
     source: Arc<dyn Source>,
     state: watch::Sender<State>,
     calls: Arc<Mutex<CallCounts>>,
-    /// True if the gateway is of an earlier release, which accepts events only from webhooks, not from watches.
-    pub(super) is_old: bool,
 }
 
 impl Link {
@@ -49,7 +47,6 @@ impl Link {
             source,
             state: watch::Sender::new(UP),
             calls: Arc::default(),
-            is_old: false,
         }
     }
 
@@ -111,9 +108,5 @@ impl Interceptor for Link {
 
     fn gateway(&self) -> Option<Arc<str>> {
         Some(GATEWAY.into())
-    }
-
-    fn is_old(&self) -> bool {
-        self.is_old
     }
 }

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
     time::Duration,
 };
 
@@ -17,8 +16,8 @@ use tokio::time::sleep;
 
 use super::{
     gateways::Gateways,
-    link::{Link, State, UP},
-    rig::{Rig, local},
+    link::{State, UP},
+    rig::Rig,
 };
 use crate::common::api::{ApiExt as _, uid_of};
 
@@ -178,25 +177,6 @@ async fn fails_over_to_other_gateway() {
     until_observed(&rig, &newest).await;
     assert_eq!(requests()[1 - first], 1, "nothing is sent again");
     rig.links[first].set(UP);
-    rig.close().await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn old_gateway_is_reported() {
-    let mut rig = Rig::new().await;
-    let ingestor = rig.ingestor("github", following(json!({}))).await;
-    let engine = rig.idle_engine();
-    let mut old = Link::to(local(rig.another_journal(11) as _));
-    old.is_old = true;
-    engine.attach(old.source());
-    engine.alone("core").await;
-    until_begun(&rig).await;
-    let id = write(&rig, "object", 1).await;
-    until_ready(&rig, "GatewayUnavailable", "update it").await;
-    engine.attach(local(Arc::clone(&rig.journal) as _));
-    rig.put_spec(&ingestor).await;
-    until_observed(&rig, &BTreeMap::from([("object".to_owned(), id)])).await;
-    until_ready(&rig, "AsExpected", "").await;
     rig.close().await;
 }
 

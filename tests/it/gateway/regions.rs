@@ -15,7 +15,7 @@ use gateway::{Gateway, Handle, Options, PreparedGateway, Surroundings};
 use journal::facts::IngestorState;
 use ops::ready::Readiness;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
-use region::{Availability, Dependencies, ForwardedEvent, Outcome, Regions};
+use region::{Availability, Dependencies, ForwardedEvent, Outcome, Regions, Terms};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -227,7 +227,7 @@ async fn handover_keeps_body_limit() {
             query: "".into(),
             body: vec![b' '; bytes].into(),
         };
-        eu.gateway.taker().take(handed).await
+        eu.gateway.taker().take(handed, Terms::default()).await
     };
     assert!(matches!(take("d-1", 100).await, Outcome::Stored { .. }));
     let large = take("d-2", 4_000_001).await;

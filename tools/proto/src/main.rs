@@ -51,40 +51,6 @@ const LINTS: &str = "\
 )]
 ";
 
-/// Methods that answer with a stream. Each needs an associated type in its server's trait, and Rust allows no default
-/// for that. So another such method would break the servers that others have written.
-const STREAMING_METHODS: [&str; 6] = ["follow", "watch", "talk", "journals", "store", "exchange"];
-
-/// Body of a method that a server doesn't implement.
-const DEFAULT_BODY: &str = " {
-            Err(tonic::Status::unimplemented(\"this server lacks the method\"))
-        }";
-
-/// Gives the methods of the server's trait a default body, so that a server still compiles when its service gets
-/// another method. The generator's own option for this would remove the released associated types.
-fn with_default_methods(code: &str) -> Result<String, Box<dyn Error>> {
-    const METHOD: &str = "\n        async fn ";
-    let mut methods = code.split(METHOD);
-    let mut result = methods.next().unwrap_or_default().to_owned();
-    for method in methods {
-        let (signature, rest) = method.split_once(';').ok_or("a method has no end")?;
-        let (name, _) = signature.split_once('(').ok_or("a method has no name")?;
-        let body = if STREAMING_METHODS.contains(&name) {
-            ";"
-        } else if signature.contains("Self::") {
-            let advice = "put it into a service of its own, and add it to STREAMING_METHODS";
-            return Err(format!(
-                "`{name}` answers with a stream, so it can have no default: {advice}"
-            )
-            .into());
-        } else {
-            DEFAULT_BODY
-        };
-        result.extend([METHOD, signature, body, rest]);
-    }
-    Ok(result)
-}
-
 fn main() -> Result<(), Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let out = root.join("target/proto");
@@ -102,7 +68,6 @@ fn main() -> Result<(), Box<dyn Error>> {
             .map(|byte| format!("{byte:02x}"))
             .collect();
         let code = fs::read_to_string(out.join(format!("{package}.rs")))?;
-        let code = with_default_methods(&code)?;
         let to = root.join(to);
         fs::create_dir_all(to.parent().ok_or("a file has a folder")?)?;
         fs::write(

@@ -43,7 +43,7 @@ pub struct ForwardedEvent {
 /// Conditions on which a region gets an event. The digests are those of an Ingestor's outputs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Terms {
-    /// Digest at the gateway that verified the request. `None`: its release sends none.
+    /// Digest at the gateway that verified the request.
     pub output: Option<u64>,
     /// True if a region must refuse a new event while the Destination in `placement.failover` is down there.
     pub unless_down: bool,

@@ -7,7 +7,6 @@ use std::{
 };
 
 use futures::future::join_all;
-use tonic::Code;
 
 use super::{
     Regions,
@@ -25,7 +24,6 @@ const COMPARE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of Ingestors in one call. Its response then has 160 KiB at most.
 pub(super) const MAX_INGESTORS: usize = 1_000;
 
-const TOO_OLD: &str = "runs a release that doesn't compare manifests";
 const SILENT: &str = "doesn't answer";
 
 /// One region's last answer. Ingestors are named as `namespace/name`.
@@ -69,7 +67,7 @@ async fn refresh_region(link: &RegionLink, ingestors: &[Arc<str>], now: Instant)
     };
     let manifests = ingestors.iter().map(|it| (Arc::clone(it), manifest(it)));
     link.comparison.store(Arc::new(Comparison {
-        answered_at: matches!(answer, Ok(_) | Err(TOO_OLD)).then_some(now),
+        answered_at: answer.is_ok().then_some(now),
         manifests: manifests.collect(),
     }));
 }
@@ -85,9 +83,6 @@ async fn fetch_digests(
         let comparing = client.compare(pb::CompareRequest { ingestors });
         match tokio::time::timeout(COMPARE_TIMEOUT, comparing).await {
             Ok(Ok(response)) => served.extend(response.into_inner().ingestors),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => {
-                return Err(TOO_OLD);
-            }
             Ok(Err(_)) | Err(_) => return Err(SILENT),
         }
     }

@@ -95,18 +95,11 @@ pub trait Taker: Send + Sync + fmt::Debug + 'static {
     /// Returns whether this gateway takes events.
     fn standing(&self) -> Availability;
 
-    /// Stores an event of another region, even if the future is dropped meanwhile.
-    fn take(&self, event: ForwardedEvent) -> BoxFuture<'_, Outcome>;
-
-    /// Stores an event like [`Taker::take`], unless `terms` forbid that. The default ignores them, as older releases do.
-    fn take_on_terms(&self, event: ForwardedEvent, _terms: Terms) -> BoxFuture<'_, Outcome> {
-        self.take(event)
-    }
+    /// Stores an event of another region unless `terms` forbid that, even if the future is dropped meanwhile.
+    fn take(&self, event: ForwardedEvent, terms: Terms) -> BoxFuture<'_, Outcome>;
 
     /// Returns the digests of those `ingestors` that are served with a `placement`. `None`: they aren't known yet.
-    fn digests(&self, _ingestors: Vec<String>) -> Option<HashMap<String, drift::Digests>> {
-        None
-    }
+    fn digests(&self, ingestors: Vec<String>) -> Option<HashMap<String, drift::Digests>>;
 }
 
 /// Parts of this process that the connections to other regions use.

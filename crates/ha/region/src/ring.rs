@@ -78,14 +78,10 @@ pub trait RingHost: Send + Sync + fmt::Debug + 'static {
     fn is_stalled(&self) -> Option<bool>;
 
     /// Returns whether the journal that takes this gateway's new events compresses their bodies.
-    fn compresses_bodies(&self) -> bool {
-        false
-    }
+    fn compresses_bodies(&self) -> bool;
 
     /// `None`: the gateway has no store, or hasn't begun to watch it.
-    fn permit_rules(&self) -> Option<&dyn PermitRules> {
-        None
-    }
+    fn permit_rules(&self) -> Option<&dyn PermitRules>;
 
     /// Stores an event that this gateway owns, even if the future is dropped meanwhile.
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome>;

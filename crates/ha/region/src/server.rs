@@ -208,9 +208,7 @@ impl pb::region_server::Region for RegionService {
         let outcome = if received.is_too_late {
             Outcome::Refused(TOO_LATE.to_owned())
         } else {
-            self.event_sink
-                .take_on_terms(received.event, received.terms)
-                .await
+            self.event_sink.take(received.event, received.terms).await
         };
         self.regions.metrics.count_received(&region, &outcome);
         Ok(Response::new(codec::encode_outcome(outcome)))

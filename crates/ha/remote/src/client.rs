@@ -16,7 +16,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tonic::{Code, Status, service::interceptor::InterceptedService, transport::Channel};
+use tonic::{Status, service::interceptor::InterceptedService, transport::Channel};
 use tracing::{info, warn};
 
 use self::{
@@ -31,7 +31,7 @@ use journal::{
     News, NewsCursor, SpecText, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError, SourceEvent},
     facts::IngestorState,
-    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
+    outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
     port::{IngestorStates, Intake, Queues},
 };
@@ -61,7 +61,7 @@ struct Shared {
     client: Client,
     journal_id: LogId,
     listed: Listed,
-    /// Name of the gateway's Pod; `None` if the gateway runs an earlier release, which does not send it.
+    /// Name of the gateway's Pod; `None` if it has sent none, or an invalid one.
     gateway: Option<Arc<str>>,
     states: Mutex<StateTable>,
     state_changes: watch::Sender<u64>,
@@ -416,23 +416,10 @@ impl Intake for Remote {
             let answer = answer.unwrap_or_else(|| Err(stopped_error().to_string()));
             let mut counts = match answer.map_err(BatchError::Unreachable)? {
                 Ok(response) => codec::parse_append_response(response.into_inner()),
-                Err(status) if status.code() == Code::Unimplemented => Err(BatchError::Unsupported),
                 Err(status) => Err(BatchError::Unreachable(describe(&status))),
             }?;
             counts.too_large = counts.too_large.saturating_add(too_large);
             Ok(counts)
-        }
-        .boxed()
-    }
-
-    /// Tells the remote gateway how many Observations the cluster has, and their limit, for its admin page.
-    fn report_stored(&self, usage: StoredObservations) -> BoxFuture<'_, ()> {
-        let mut client = self.shared.client.clone();
-        let StoredObservations { count, limit } = usage;
-        async move {
-            let reporting = client.report_stored(pb::ReportStoredRequest { count, limit });
-            // The next report comes soon, and a gateway that can't be reached is logged elsewhere.
-            drop(with_timeout(reporting).await);
         }
         .boxed()
     }
@@ -459,7 +446,7 @@ impl Intake for Remote {
 }
 
 impl Remote {
-    /// Awaits a call about Destinations, which a gateway of an earlier release may not know.
+    /// Awaits a call about Destinations.
     async fn call_gateway<T>(
         &self,
         call: impl Future<Output = Result<tonic::Response<T>, Status>>,
@@ -468,7 +455,6 @@ impl Remote {
         running.map_err(|error| NotSent::Unreachable(error.to_string()))?;
         match with_timeout(call).await.map_err(NotSent::Unreachable)? {
             Ok(response) => Ok(response.into_inner()),
-            Err(status) if status.code() == Code::Unimplemented => Err(NotSent::Unsupported),
             Err(status) => Err(NotSent::Unreachable(status.to_string())),
         }
     }

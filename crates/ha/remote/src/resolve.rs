@@ -29,27 +29,10 @@ const CHANGE_QUEUE_LENGTH: usize = 64;
 
 /// Report that a gateway's journal can be reached, or that it is gone.
 #[derive(Clone, Debug)]
-pub enum JournalChange {
-    /// The journal can be reached. This client reads it.
-    Attached(Arc<dyn Source>),
-    /// The journal is gone: its gateway was removed, or restarted with another journal.
-    Detached(LogId),
-}
-
-/// A [`JournalChange`] with a client that also tells what the gateway's list says of the journal.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct RemoteChange {
+pub struct JournalChange {
     pub log: LogId,
-    /// The client that reads the journal from now on. `None`: the journal is gone.
+    /// The client that reads the journal from now on. `None`: its gateway was removed, or has another journal.
     pub client: Option<Arc<Remote>>,
-}
-
-impl From<RemoteChange> for JournalChange {
-    fn from(change: RemoteChange) -> Self {
-        let gone = Self::Detached(change.log);
-        change.client.map_or(gone, |client| Self::Attached(client))
-    }
 }
 
 /// Looks up gateways and creates the connections to them. Tests replace this by a simulated network.
@@ -87,33 +70,14 @@ impl Network for Peers {
 
 /// Starts a task that regularly resolves `entries` (`host:port`) and connects to the gateways. The returned receiver
 /// reports each journal that becomes reachable or is gone. The task ends when `tasks` stop or the receiver is dropped.
+/// It keeps `contacts` current.
 #[must_use]
 pub fn follow(
     entries: Vec<String>,
     network: Arc<dyn Network>,
-    tasks: &Tasks,
-) -> mpsc::Receiver<JournalChange> {
-    follow_with_contacts(entries, network, Arc::default(), tasks)
-}
-
-/// Does what [`follow`] does, for a core that tells stored journals from local ones.
-#[must_use]
-pub fn follow_remotes(
-    entries: Vec<String>,
-    network: Arc<dyn Network>,
-    tasks: &Tasks,
-) -> mpsc::Receiver<RemoteChange> {
-    follow_with_contacts(entries, network, Arc::default(), tasks)
-}
-
-/// Does what [`follow`] does, and keeps `contacts` current.
-#[must_use]
-pub fn follow_with_contacts<C: From<RemoteChange> + Send + 'static>(
-    entries: Vec<String>,
-    network: Arc<dyn Network>,
     contacts: Arc<Contacts>,
     tasks: &Tasks,
-) -> mpsc::Receiver<C> {
+) -> mpsc::Receiver<JournalChange> {
     let (changes, receiver) = mpsc::channel(CHANGE_QUEUE_LENGTH);
     let stop = tasks.token();
     let clients = Arc::<Clients>::default();
@@ -191,13 +155,13 @@ impl Resolver {
     }
 }
 
-struct RoutePublisher<C> {
-    changes: mpsc::Sender<C>,
+struct RoutePublisher {
+    changes: mpsc::Sender<JournalChange>,
     journals: JournalRoutes,
     clients: Arc<Clients>,
 }
 
-impl<C: From<RemoteChange> + Send> RoutePublisher<C> {
+impl RoutePublisher {
     async fn run(mut self) {
         // A client that loses its connection doesn't report that.
         let mut ticks = lookup_ticks();
@@ -227,7 +191,7 @@ impl<C: From<RemoteChange> + Send> RoutePublisher<C> {
                 RouteChange::Attach(log, id) => (log, clients.get(&id).cloned()),
             };
             // The receiver may have been dropped; then `run` ends too.
-            drop(self.changes.send(RemoteChange { log, client }.into()).await);
+            drop(self.changes.send(JournalChange { log, client }).await);
         }
     }
 }

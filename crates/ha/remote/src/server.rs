@@ -21,13 +21,13 @@ use tracing::debug;
 use self::{outbox::Outbox, sessions::Sessions, state_feed::StateFeed};
 use super::{
     MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec,
-    limit::{SourceLimit, Unlimited},
+    limit::SourceLimit,
     metrics::{Metrics, RefusalReason},
     pb,
     view::{self, MapView},
 };
 use base::{Bucket, Holder, tasks::Tasks};
-use journal::{Source, SubscriptionError, outgoing::StoredObservations};
+use journal::{Source, SubscriptionError};
 use peer::PeerIdentity;
 
 /// Maximum number of messages that wait to be sent on one connection: 4 MiB, with at most 256 KiB each as usual.
@@ -36,8 +36,6 @@ const SEND_QUEUE_LENGTH: usize = 16;
 /// Maximum number of cores that can watch the states of a gateway's Ingestors at the same time. A fleet has at most
 /// 25 cores; the rest is room for connections that broke without the gateway noticing yet.
 const MAX_WATCHERS: usize = 256;
-
-pub type Service = pb::journal_server::JournalServer<Served>;
 
 #[derive(Clone, Debug)]
 pub struct Served {
@@ -59,35 +57,6 @@ struct Shared {
     tasks: Tasks,
 }
 
-/// Creates the gRPC service through which cores read a gateway's `journal`, with no rate limit on the events that cores
-/// append from sources inside the cluster. The work for cores runs in `tasks`.
-///
-/// # Errors
-/// The metrics are registered already.
-pub fn service(
-    journal: Arc<dyn Source>,
-    shard_map: Arc<dyn MapView>,
-    registry: &Registry,
-    tasks: &Tasks,
-) -> Result<Service, prometheus::Error> {
-    service_within(Arc::new(Unlimited), journal, shard_map, registry, tasks)
-}
-
-/// Creates the gRPC service through which cores read a gateway's `journal`, and append events from sources inside the
-/// cluster, such as changes of Kubernetes objects. The gateway accepts these only within `source_limit`.
-///
-/// # Errors
-/// The metrics are registered already.
-pub fn service_within(
-    source_limit: Arc<dyn SourceLimit>,
-    journal: Arc<dyn Source>,
-    shard_map: Arc<dyn MapView>,
-    registry: &Registry,
-    tasks: &Tasks,
-) -> Result<Service, prometheus::Error> {
-    Served::new(source_limit, journal, shard_map, registry, tasks).map(limited_service)
-}
-
 fn limited_service<T>(journal: T) -> pb::journal_server::JournalServer<T> {
     pb::journal_server::JournalServer::new(journal)
         .max_decoding_message_size(MAX_REQUEST_BYTES)
@@ -95,7 +64,8 @@ fn limited_service<T>(journal: T) -> pb::journal_server::JournalServer<T> {
 }
 
 impl Served {
-    /// Serves one of a gateway's [`journals::Journals`], as [`service_within`] serves its only one.
+    /// Serves one of a gateway's [`journals::Journals`] to cores. They may append events from sources inside the
+    /// cluster within `source_limit`. The work for them runs in `tasks`.
     ///
     /// # Errors
     /// The metrics are registered already.
@@ -218,18 +188,6 @@ impl pb::journal_server::Journal for Served {
         Ok(Response::new(response))
     }
 
-    /// Takes a core's report of how many Observations the cluster stores, for the gateway's page.
-    async fn report_stored(
-        &self,
-        request: Request<pb::ReportStoredRequest>,
-    ) -> Result<Response<pb::ReportStoredResponse>, Status> {
-        peer_identity(&request)?;
-        let pb::ReportStoredRequest { count, limit } = request.into_inner();
-        let stored = StoredObservations { count, limit };
-        self.shared.journal.report_stored(stored).await;
-        Ok(Response::new(pb::ReportStoredResponse {}))
-    }
-
     /// Sends Observations to a Destination for a core, unless the `ShardMap` gives its bucket to another core.
     async fn send(
         &self,
@@ -251,8 +209,8 @@ impl pb::journal_server::Journal for Served {
             Some(fenced) => Err(fenced.into()),
             None => self.shared.journal.send(send_request).await,
         };
-        let unsupported = || Status::unimplemented("this gateway sends nothing");
-        let response = codec::from_sent(result).ok_or_else(unsupported)?;
+        let response = codec::from_sent(result);
+        let response = response.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(response))
     }
 
@@ -271,8 +229,7 @@ impl pb::journal_server::Journal for Served {
             view::fenced_by_shard_map(owner, &request.holder, bucket, ask.epoch).is_none()
         });
         let answer = self.shared.journal.pace(request).await;
-        let answer = answer
-            .map_err(|_unsupported| Status::unimplemented("this gateway forwards nothing"))?;
+        let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(codec::from_pace_answer(answer)))
     }
 }

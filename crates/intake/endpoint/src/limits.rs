@@ -60,9 +60,6 @@ pub struct TokenBucket {
     refilled_at_nanos: AtomicU64,
 }
 
-/// Name of [`TokenBucket`] in earlier releases.
-pub type Bucket = TokenBucket;
-
 impl TokenBucket {
     /// Creates a full token bucket, which allows the whole burst at once.
     #[must_use]

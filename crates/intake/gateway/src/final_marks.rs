@@ -196,7 +196,7 @@ mod tests {
             PaceAnswer {
                 usages: Vec::new(),
                 marks: vec![(IngestorUid("i/billing".into()), marks)],
-                time: None,
+                time: Millis(0),
             }
         }
     }

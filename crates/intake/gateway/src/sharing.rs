@@ -1,15 +1,11 @@
 //! Starts the fan-out of one journal, and gives it the catalog's subscribers and their Namespaces.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{sync::Arc, time::Instant};
 
 use arc_swap::ArcSwapOption;
 use futures::future::BoxFuture;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Client, ResourceExt as _};
-use tokio::time::timeout;
 
 use super::{
     Error, Surroundings,
@@ -27,9 +23,6 @@ use journal::{
     forward::ForwardQueues,
 };
 use outbound::forward::{NamespaceProbe, ObjectCache};
-
-/// A store that hangs must not hold up a stop for what only a rollback needs.
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `None` until the gateway has listed Ingestors and Namespaces.
 pub(crate) type SubscriberSlot = Arc<ArcSwapOption<SubscriberTable>>;
@@ -83,7 +76,6 @@ pub(super) fn start(
         let stop = process.tasks.token();
         process.tasks.spawn("gateway-fan-out", async move {
             stop.run_until_cancelled(Box::pin(fan_out.run())).await;
-            timeout(CLOSE_TIMEOUT, fan_out.close()).await.ok();
         });
     }
     Ok(())

@@ -1,11 +1,9 @@
 //! The one receiver of a Destination as an enum, so that the compiler lists the places that a new kind must reach.
-//!
-//! The library `zen_fabric` doesn't offer this module: its enums are matched exhaustively, and gain variants.
 
 use crate::{
     DestinationSpec,
     destination::{Chat, Http, Kafka, Nats, PagerDuty, Receiver, Subscribers},
-    ingestor::{Auth, HmacAuth, Method},
+    ingestor::Auth,
 };
 
 /// The field of a Destination's spec that is set.
@@ -69,67 +67,6 @@ impl DestinationSpec {
             }
             () => return None,
         })
-    }
-}
-
-impl ForwardSpec<'_> {
-    /// Returns the path of the first field that is set, and that gateways of the release before replies ignore.
-    #[must_use]
-    pub fn field_needing_replies_release(self) -> Option<&'static str> {
-        let Self::Http(http) = self else {
-            return None;
-        };
-        let hmac = http.sign.as_ref().and_then(|sign| sign.hmac.as_ref());
-        let fields = [
-            ("spec.http.expireAfter", http.expire_after.is_some()),
-            (
-                "spec.http.oauth2.tls",
-                http.oauth2.as_ref().is_some_and(|it| it.tls.is_some()),
-            ),
-            (
-                "spec.http.sign.hmac",
-                hmac.is_some_and(HmacAuth::needs_replies_release),
-            ),
-        ];
-        let first = fields.iter().find(|(_, is_set)| *is_set);
-        first.map(|(field, _)| *field)
-    }
-
-    /// Returns the path of the first field that is set, and that gateways of the release before shaped requests ignore.
-    #[must_use]
-    pub fn field_unknown_to_older_gateways(self) -> Option<&'static str> {
-        let fields: &[_] = match self {
-            Self::Http(http) => &[
-                (
-                    "spec.http.method",
-                    http.method.is_some_and(|it| it != Method::Post),
-                ),
-                ("spec.http.path", http.path.is_some()),
-                ("spec.http.query", http.query.is_some()),
-                ("spec.http.headers", !http.headers.is_empty()),
-                ("spec.http.body", http.body.is_some()),
-                ("spec.http.oauth2", http.oauth2.is_some()),
-                ("spec.http.tls", http.tls.is_some()),
-                ("spec.http.giveUpOn", !http.give_up_on.is_empty()),
-                ("spec.http.rateLimit", http.rate_limit.is_some()),
-            ],
-            Self::Kafka(kafka) => &[
-                ("spec.kafka.headers", !kafka.headers.is_empty()),
-                ("spec.kafka.compression", kafka.compression.is_some()),
-                (
-                    "spec.kafka.maxRequestBytes",
-                    kafka.max_request_bytes.is_some(),
-                ),
-            ],
-            Self::Nats(nats) => &[
-                ("spec.nats.tokens", nats.tokens.is_some()),
-                ("spec.nats.headers", !nats.headers.is_empty()),
-                ("spec.nats.handshakeFirst", nats.handshake_first),
-            ],
-            Self::Subscribers(_) => &[],
-        };
-        let first = fields.iter().find(|(_, is_set)| *is_set);
-        first.map(|(path, _)| *path)
     }
 }
 

@@ -246,6 +246,11 @@ impl Lanes {
 }
 
 impl Backlog for Lanes {
+    /// A replay takes its turn in its lane, like any other head.
+    fn is_replay(&self, _: Position) -> bool {
+        false
+    }
+
     fn oldest_after(&self, after: Option<Position>) -> Option<Queued> {
         let first = Position(after.map_or(0, |it| it.0 + 1));
         self.numbered(self.released.range(first..).next()?)

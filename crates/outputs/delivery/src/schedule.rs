@@ -74,9 +74,7 @@ pub trait Backlog {
     fn newest_before(&self, before: Option<Position>) -> Option<Queued>;
 
     /// Returns whether an event was replayed or resent, and so comes after all new ones.
-    fn is_replay(&self, _position: Position) -> bool {
-        false
-    }
+    fn is_replay(&self, position: Position) -> bool;
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -145,18 +145,6 @@ impl FanOut {
         self.host.listing().or_else(planted)
     }
 
-    /// Leaves cursors for release 0.4.0, in case of a rollback. It is to be called once [`FanOut::run`] is dropped.
-    pub async fn close(&self) {
-        let holds_events = self
-            .board
-            .snapshots()
-            .values()
-            .any(|it| !it.lanes.0.is_empty());
-        if holds_events && let Err(error) = self.save_rosters(Snapshot::roster_with_cursors).await {
-            tracing::debug!(%error, "the cursors of subscribers aren't saved, which only a rollback needs");
-        }
-    }
-
     fn reserve_volume(&self, reservation: &mut Option<VolumeReservation>) {
         let destinations = self.board.shared_destinations();
         let mut queues = destinations.iter().flat_map(|it| self.queues_for(it));
@@ -177,10 +165,10 @@ impl FanOut {
     }
 
     /// Writes the rosters of all Destinations, as their workers have last published them.
-    async fn save_rosters(&self, roster_of: fn(&Snapshot) -> Roster) -> std::io::Result<()> {
+    async fn save_rosters(&self) -> std::io::Result<()> {
         let _alone = self.saving.lock().await;
         let snapshots = self.board.snapshots().into_iter();
-        let rosters = snapshots.map(|(name, it)| (name, roster_of(&it)));
+        let rosters = snapshots.map(|(name, it)| (name, it.roster.clone()));
         let json = RosterFile::encode(self.log_id, rosters.collect())?;
         self.log.save_cursors(json).await
     }

@@ -1,7 +1,7 @@
 //! Defines `fan-out.json` beside the journal's segments, which has the roster of each Destination.
 //!
-//! It has cursors only from release 0.4.0, or for it after a clean stop. Without them, that release offers all waiting
-//! events again.
+//! Only stored files have cursors. Release 0.4.0 noted no names in events, so its cursors say who lacks one. Releases up
+//! to 0.7.0 left cursors at a clean stop.
 
 use std::{collections::BTreeMap, io};
 

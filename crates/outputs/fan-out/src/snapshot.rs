@@ -2,7 +2,7 @@
 
 use crate::{
     Name, Roster,
-    lanes::{Lane, Lanes},
+    lanes::Lanes,
     teams::{TeamPresence, Teams},
 };
 use journal::fan_out::Cursors;
@@ -46,19 +46,5 @@ impl Snapshot {
             lanes: lanes.clone(),
             given_up_events: 0,
         }
-    }
-
-    /// Returns the roster with the cursors by which release 0.4.0 would repeat the fewest events.
-    pub(crate) fn roster_with_cursors(&self) -> Roster {
-        let mut roster = self.roster.clone();
-        if roster.offered.is_empty() {
-            roster.offered.clone_from(&self.read_up_to);
-            for (name, team) in &mut roster.teams {
-                let lanes = [Lane::Owed, Lane::Late, Lane::GivenUp].map(|lane| lane(name.title()));
-                let cursors = self.lanes.cursors_before(&lanes, &self.read_up_to);
-                team.cursors = (cursors != self.read_up_to).then_some(cursors);
-            }
-        }
-        roster
     }
 }

@@ -282,7 +282,7 @@ impl<'a> Worker<'a> {
     }
 
     async fn save(&mut self) {
-        let pause = if let Err(error) = self.fan_out.save_rosters(|it| it.roster.clone()).await {
+        let pause = if let Err(error) = self.fan_out.save_rosters().await {
             warn!(destination = %self.name, %error, "the roster of subscribers can't be saved; trying again");
             JOURNAL_RETRY
         } else {

@@ -335,9 +335,8 @@ impl Dispatcher {
             return Err(not_sent(DestinationReason::Gone, message));
         }
         if destination.spec.gets_forwarded_events() {
-            let message =
-                "this receiver gets the events of Ingestors and no Observations: update the cores";
-            return Err(not_sent(DestinationReason::CoreOutdated, message));
+            let message = "its receiver was just changed to one that gets the events of Ingestors, and no Observations";
+            return Err(not_sent(DestinationReason::Pending, message));
         }
         let mut secret_data = None;
         if let Some(secret_ref) = referenced_secret(&destination.spec) {

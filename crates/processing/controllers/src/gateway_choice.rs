@@ -13,16 +13,13 @@ use feed::{Object, SourceError, tails::Line};
 use crate::{Context, Gateway, JournalRole, sources::cursor};
 use api::Ingestor;
 use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
-use journal::{
-    batch::{Batch, BatchCounts, BatchError, SourceEvent},
-    facts::Refusal,
-};
+use journal::batch::{Batch, BatchCounts, BatchError, SourceEvent};
 use remote::gateway_ring;
 
 /// Wait for the current gateway before a failover. Reconnecting to it, or starting this core, takes less.
 const FAILOVER_AFTER: Duration = Duration::from_secs(10);
 
-/// How long to send nothing to a gateway that is stopping, or whose release is too old.
+/// How long to send nothing to a gateway that is stopping.
 const AVOID_FOR: Duration = Duration::from_secs(30);
 
 /// The same for a gateway with a store. Its list says by then whether the journal accepts, which may soon change again.
@@ -62,8 +59,6 @@ pub(crate) struct GatewaySelector {
     unreachable_since: Option<Instant>,
     /// Gateways that accept no events at present, and when they have said so.
     refused_at: HashMap<LogId, Instant>,
-    /// True if the last gateway that refused events is of a release that is too old for them.
-    saw_outdated_gateway: bool,
 }
 
 impl GatewaySelector {
@@ -75,7 +70,6 @@ impl GatewaySelector {
             chosen_journal,
             unreachable_since: None,
             refused_at: HashMap::new(),
-            saw_outdated_gateway: false,
         }
     }
 
@@ -116,11 +110,8 @@ impl GatewaySelector {
         }
         let chosen = gateway_ring::choose(&self.uid.0, candidates.iter().map(|it| it.log()));
         let Some(other) = candidates.into_iter().find(|it| Some(it.log()) == chosen) else {
-            return Err(if self.saw_outdated_gateway {
-                SourceError::OldGateway(BatchError::Unsupported.to_string())
-            } else {
-                SourceError::NoGateway("no gateway that can be reached accepts events".to_owned())
-            });
+            let why = "no gateway that can be reached accepts events";
+            return Err(SourceError::NoGateway(why.to_owned()));
         };
         if self.chosen_journal.is_some() {
             let since = *self.unreachable_since.get_or_insert(now);
@@ -140,7 +131,7 @@ impl GatewaySelector {
         refused_at.is_some_and(|at| !is_listed || now < *at + AVOID_LISTED_FOR)
     }
 
-    /// Converts the error of an append into the source's error. A closing or outdated gateway is avoided
+    /// Converts the error of an append into the source's error. A closing gateway is avoided
     /// for a while. `NoSpec` means that the gateway hasn't loaded the Ingestor's mapping yet.
     pub(crate) fn on_rejection(
         &mut self,
@@ -148,15 +139,9 @@ impl GatewaySelector {
         journal_id: LogId,
         error: &BatchError,
     ) -> SourceError {
-        self.saw_outdated_gateway = matches!(error, BatchError::Unsupported);
         match error {
-            BatchError::Unsupported | BatchError::Closing => {
+            BatchError::Closing => {
                 self.refused_at.insert(journal_id, now);
-                if self.saw_outdated_gateway {
-                    // A gateway that is too old has stored no events, so another one may be chosen at once.
-                    self.chosen_journal = None;
-                    return SourceError::OldGateway(error.to_string());
-                }
                 SourceError::NoGateway(error.to_string())
             }
             BatchError::Full(why) => SourceError::Full(why.clone()),
@@ -169,17 +154,11 @@ impl GatewaySelector {
 }
 
 /// Returns whether a source may append to a gateway: by its last report (`facts`), it has loaded the Ingestor's current
-/// generation, so that no old spec maps the events. Also true if it `refused` the spec as misconfigured.
+/// generation, so that no old spec maps the events.
 pub(crate) fn may_append_to(gateway: &dyn Gateway, uid: &IngestorUid, ingestor: &Ingestor) -> bool {
-    let Some(report) = gateway.facts(uid) else {
-        return false;
-    };
-    match &report.refused {
-        // An older gateway rejects the spec, since it doesn't know this kind of source. The append will report that.
-        Some(Refusal::Configuration(_)) => true,
-        Some(Refusal::Expression(_)) => false,
-        None => report.generation == ingestor.metadata.generation,
-    }
+    gateway.facts(uid).is_some_and(|report| {
+        report.refused.is_none() && report.generation == ingestor.metadata.generation
+    })
 }
 
 /// Appends a source's objects or log lines to a gateway's journal, fenced by the epoch of this core's ownership.

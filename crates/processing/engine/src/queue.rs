@@ -20,7 +20,6 @@ use std::{
 use base::{Millis, Position, Record, SpecDigest};
 use journal::EventOutcome;
 
-use self::item::SKIPPED;
 pub use self::item::{Batch, ItemOutcome, PendingItem};
 use self::{open::BufferedEvent, pass::SkippedEvents};
 use crate::redelivery::Delivery;
@@ -223,7 +222,9 @@ impl EventBuffer {
         for (pending, outcome) in items.into_iter().zip(outcomes) {
             let position = pending.id.record.position;
             // An aggregate stores only its last counted position, so later items must wait for this commit.
-            if pending.is_aggregate() && matches!(outcome, ItemOutcome::Dead(_)) {
+            if pending.is_aggregate()
+                && matches!(outcome, ItemOutcome::NoRoom | ItemOutcome::Dead(_))
+            {
                 blocked_by = Some(position);
             }
             self.finish_item(position, &name, outcome);
@@ -321,9 +322,7 @@ impl EventBuffer {
                 event.observation_name = Some(Arc::clone(name));
             }
             ItemOutcome::Deduplicated => event.item_counts.deduplicated += 1,
-            ItemOutcome::Dead(letter) if &*letter.reason == SKIPPED => {
-                event.item_counts.filtered += 1;
-            }
+            ItemOutcome::NoRoom => event.item_counts.filtered += 1,
             ItemOutcome::Dead(letter) => event.add_dead_letter(letter),
         }
         if event.unfinished_writes == 0 {

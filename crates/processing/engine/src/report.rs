@@ -45,9 +45,8 @@ use super::{
     metrics::set_gauge,
     shared::Shared,
     status::{
-        StatusChange, StatusInputs, change, compute_fleet_status, differing_effects,
-        eviction_shown_for, gap_shown_for, keep_stored_silence, outages, silence_recheck_after,
-        truncation_shown_for,
+        StatusChange, StatusInputs, change, compute_status, differing_effects, eviction_shown_for,
+        gap_shown_for, keep_stored_silence, outages, silence_recheck_after, truncation_shown_for,
     },
 };
 use controllers::{Context, events::Events};
@@ -381,6 +380,7 @@ impl StatusReporter {
         });
         let recent = recent.unwrap_or_default();
         let conflict = self.shared.ingestors.conflict(ingestor);
+        let change_problem = self.shared.sources.change_problem(uid);
         let inputs = StatusInputs {
             ingestor,
             tally,
@@ -396,10 +396,12 @@ impl StatusReporter {
             expression: recent.expression_error.as_ref(),
             truncations: state.as_ref().and_then(|state| state.truncations.as_ref()),
             core: self.context.core_account(),
+            journals: Some(&by_journal),
+            effects: effects.as_deref(),
+            change_problem: change_problem.as_ref(),
             now: wall_time,
         };
-        let change_problem = self.shared.sources.change_problem(uid);
-        let mut status = compute_fleet_status(&inputs, Some(&by_journal), effects, change_problem);
+        let mut status = compute_status(&inputs);
         let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
         let eviction_expires_in =
             eviction_shown_for(status.evicted_dead_letters.as_ref(), wall_time);
@@ -408,8 +410,7 @@ impl StatusReporter {
         if notification.is_some() {
             keep_stored_silence(ingestor, &mut status);
         }
-        self.pruned_fields
-            .remove_from(&mut status, ingestor.status.as_ref());
+        self.pruned_fields.remove_from(&mut status);
         let gap_expires_in = gap_shown_for(ingestor, source.as_deref(), wall_time);
         let silence_check_in = silence_recheck_after(ingestor, &status, wall_time);
         let expiries = [

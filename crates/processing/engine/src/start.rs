@@ -193,8 +193,6 @@ impl Handle {
                 client: client(),
                 lease,
             });
-        let storage_reports = storage::report_to_gateways(shared());
-        self.spawn("engine: storage report", storage_reports);
         self.spawn("engine: releases", enforce_release_deadlines(shared()));
         self.spawn("engine: standby", standby::run(shared()));
         let statuses = report::run(shared(), context, options.status_writes_per_second);

@@ -57,35 +57,41 @@ use pacing::account::Truncations;
 
 /// Facts from which the status of an Ingestor is computed.
 #[derive(Clone, Debug)]
-pub struct StatusInputs<'a> {
-    pub ingestor: &'a Ingestor,
+pub(crate) struct StatusInputs<'a> {
+    pub(crate) ingestor: &'a Ingestor,
     /// Counts of the Ingestor's events, as far as the gateways' journals can be asked.
-    pub tally: Tally,
+    pub(crate) tally: Tally,
     /// True if all gateways' journals could be asked for the counts, so that `tally` is complete.
-    pub whole: bool,
+    pub(crate) whole: bool,
     /// Gateways in which unfinished events of the Ingestor wait.
-    pub waiting: &'a [Waiting],
+    pub(crate) waiting: &'a [Waiting],
     /// State of the Ingestor at the gateways; `None` if none has reported it yet.
-    pub facts: Option<&'a IngestorState>,
+    pub(crate) facts: Option<&'a IngestorState>,
     /// True if no gateway answers this core.
-    pub unserved: bool,
+    pub(crate) unserved: bool,
     /// How long gateways have accepted events without a break; `None` if one can't be asked for its last events.
-    pub served_for: Option<Duration>,
+    pub(crate) served_for: Option<Duration>,
     /// The older Ingestor with the same URL path, if there is one.
-    pub conflict: Option<&'a paths::Owner>,
+    pub(crate) conflict: Option<&'a paths::Owner>,
     /// Why writes of the Ingestor's Observations wait after failures, if they do.
-    pub held: Option<&'a str>,
+    pub(crate) held: Option<&'a str>,
     /// Last report about the objects or logs that the Ingestor follows; `None`: it follows none, or none came yet.
-    pub source: Option<&'a SourceState>,
+    pub(crate) source: Option<&'a SourceState>,
     /// The Ingestor's last dead letter.
-    pub letter: Option<&'a (Millis, String)>,
+    pub(crate) letter: Option<&'a (Millis, String)>,
     /// The Ingestor's last failed expression.
-    pub expression: Option<&'a (Millis, String)>,
+    pub(crate) expression: Option<&'a (Millis, String)>,
     /// Observations with cut `details`, if this core has written any.
-    pub truncations: Option<&'a Truncations>,
+    pub(crate) truncations: Option<&'a Truncations>,
     /// The service account of this core, if it has one.
-    pub core: Option<&'a CoreAccount>,
-    pub now: Millis,
+    pub(crate) core: Option<&'a CoreAccount>,
+    /// The counts of each journal, also of those that are gone.
+    pub(crate) journals: Option<&'a CountsByJournal>,
+    /// The result of [`differing_effects`].
+    pub(crate) effects: Option<&'a str>,
+    /// `Degraded=True` if the source has trouble telling which objects have changed.
+    pub(crate) change_problem: Option<&'a ConditionState>,
+    pub(crate) now: Millis,
 }
 
 /// How long the condition `Degraded` reports the last dead letter or failed expression, in milliseconds.
@@ -104,19 +110,8 @@ pub enum StatusChange {
 }
 
 /// Computes an Ingestor's status from its stored status, the gateways' report (`facts`) and their backlogs (`waiting`).
-#[must_use]
-pub fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
-    compute_fleet_status(inputs, None, None, None)
-}
-
-/// Computes the status like [`compute_status`]. With `journals`, it also counts the events of gateways that are gone.
-/// `effects` is the result of [`differing_effects`].
-pub(crate) fn compute_fleet_status(
-    inputs: &StatusInputs<'_>,
-    journals: Option<&CountsByJournal>,
-    effects: Option<String>,
-    change_problem: Option<ConditionState>,
-) -> IngestorStatus {
+pub(crate) fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
+    let journals = inputs.journals;
     let ingestor = inputs.ingestor;
     let stored_status = ingestor.status.as_ref();
     let generation = ingestor.metadata.generation;
@@ -127,10 +122,10 @@ pub(crate) fn compute_fleet_status(
     let last_event_time = last_event_time(&inputs.tally, stored_status);
     let degraded = subscription::degraded_condition(inputs)
         .or_else(|| missing::degraded_condition(waiting, journals))
-        .unwrap_or_else(|| degraded_condition(inputs, change_problem));
+        .unwrap_or_else(|| degraded_condition(inputs));
     let silent = silence::silent_condition(inputs, last_event_time.as_deref());
     let unauthenticated = auth::unauthenticated_condition(inputs);
-    let accepted = invalid_expression::with_effects(accepted_condition(inputs), effects);
+    let accepted = invalid_expression::with_effects(accepted_condition(inputs), inputs.effects);
     let states = [
         (ConditionType::Accepted, Some(accepted)),
         (ConditionType::Ready, Some(ready_condition(inputs))),
@@ -277,9 +272,6 @@ fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     if inputs.ingestor.spec.source.in_cluster().is_some() {
         return source::accepted_condition(inputs);
     }
-    if let Some(outdated) = subscription::outdated_gateway_condition(inputs) {
-        return outdated;
-    }
     if let Some(path_owner) = inputs.conflict {
         let message = format!(
             "the older Ingestor {} has the same path: choose another spec.source.webhook.path",
@@ -346,9 +338,6 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let Some(report) = inputs.facts else {
         return condition_unknown(Reason::Pending, "no gateway has it yet");
     };
-    if let Some(outdated) = forward::outdated_gateway_condition(inputs) {
-        return outdated;
-    }
     if let Some(closed) = history::no_output_condition(inputs) {
         return closed;
     }
@@ -376,10 +365,7 @@ fn ready_condition(inputs: &StatusInputs<'_>) -> ConditionState {
 /// Computes the condition `Degraded` from the first cause that applies: writes back off after failures, the journal
 /// quota is full or half full, a pause, a problem of the history or the source, a recent truncation or
 /// expression error, or else dead letters. Those can last for days, and so come last.
-fn degraded_condition(
-    inputs: &StatusInputs<'_>,
-    change_problem: Option<ConditionState>,
-) -> ConditionState {
+fn degraded_condition(inputs: &StatusInputs<'_>) -> ConditionState {
     let message_if_recent = |failure: Option<&(Millis, String)>| {
         failure
             .filter(|(at, _)| inputs.now.0.saturating_sub(at.0) < RECENT_MS)
@@ -410,7 +396,9 @@ fn degraded_condition(
         let message = "maxPerMinute is 0; events wait in the journal";
         return condition_true(Reason::Paused, message);
     }
-    if let Some(degraded) = source::degraded_condition(inputs).or(change_problem) {
+    if let Some(degraded) =
+        source::degraded_condition(inputs).or_else(|| inputs.change_problem.cloned())
+    {
         return degraded;
     }
     if let Some(eviction) = journal_usage::eviction_condition(inputs) {

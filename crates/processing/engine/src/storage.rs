@@ -5,16 +5,9 @@
 
 mod decision;
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use base::{BUCKETS, Bucket};
-use futures::future::join_all;
+use base::BUCKETS;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::warn;
@@ -30,8 +23,6 @@ use pacing::{
 
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 
-const REPORT_EVERY: Duration = Duration::from_secs(2);
-
 /// Size of the largest fleet. A core that has just joined owns less than its part.
 const MAX_CORES: u64 = 24;
 
@@ -40,8 +31,6 @@ pub(super) struct ObservationQuota {
     limit: Mutex<ObservationLimit>,
     /// Wakes the task that counts, since a namespace is new to it.
     recount_requested: Notify,
-    /// True if the API server has answered the last request for a count.
-    has_valid_count: AtomicBool,
 }
 
 impl ObservationQuota {
@@ -50,7 +39,6 @@ impl ObservationQuota {
         Self {
             limit: Mutex::new(ObservationLimit::new(max_observations)),
             recount_requested: Notify::new(),
-            has_valid_count: AtomicBool::new(false),
         }
     }
 
@@ -142,27 +130,6 @@ fn explain(wait: Wait, namespace: &str, limit: u64) -> String {
     }
 }
 
-/// Sends the number of stored Observations to the gateways for their admin page, since they may not read Observations.
-/// Only the owner of bucket 0 sends it, because each core has a slightly different estimate.
-pub(super) async fn report_to_gateways(shared: Arc<Shared>) -> ! {
-    loop {
-        tokio::time::sleep(REPORT_EVERY).await;
-        if shared.epoch(Bucket(0)).is_some() {
-            let is_counted = shared.quota.has_valid_count.load(Ordering::Relaxed);
-            // After a failed count the default is sent, so that the page shows no number rather than a wrong one.
-            let stored = is_counted.then(|| shared.quota.usage());
-            let (journals, stored) = (shared.journals.all(), stored.unwrap_or_default());
-            let reports = join_all(
-                journals
-                    .iter()
-                    .map(|journal| journal.intake.report_stored(stored)),
-            );
-            // A gateway that hangs must not keep the next number from the others.
-            tokio::time::timeout(REPORT_EVERY, reports).await.ok();
-        }
-    }
-}
-
 /// Counts the stored Observations again and again until the engine stops.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let quota = &shared.quota;
@@ -176,9 +143,6 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
         for namespace in namespaces {
             let counting = shared.writer.observations().count(namespace.as_deref());
             let counted = shared.writer.call(Verb::List, counting).await;
-            quota
-                .has_valid_count
-                .store(counted.is_ok(), Ordering::Relaxed);
             match counted {
                 Ok(stored) => {
                     has_warned = false;

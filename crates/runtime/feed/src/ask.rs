@@ -75,8 +75,6 @@ pub enum SourceError {
     NoGateway(String),
     /// The gateways don't have the Ingestor's current mapping yet.
     NoMapping(String),
-    /// Every gateway is of a release that takes no events from inside the cluster.
-    OldGateway(String),
     /// The watch works, but the objects can't be listed again, as `dedup.untilAbsentFor` needs.
     RoundFailed(String),
 }

@@ -56,9 +56,6 @@ pub enum BatchError {
     Disk(String),
     #[error("the gateway can't be reached: {0}")]
     Unreachable(String),
-    /// The gateway runs an older release that takes no events from sources inside the cluster.
-    #[error("the gateway's release accepts no events from inside the cluster: update it")]
-    Unsupported,
     /// The gateway takes no more events, because it is stopping or was told so by `zen-fabric retire`.
     #[error("the gateway accepts no more events")]
     Closing,

@@ -128,7 +128,6 @@ pub struct RefusalCounter {
 
 /// Repeated deliveries that a gateway has acknowledged and dropped since it started.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RepeatCounts {
     pub count: u64,
     /// Part of `count` whose body differed from that of the first delivery.
@@ -148,7 +147,6 @@ pub struct ForwardProblem {
 
 /// The form of an Ingestor's `reply`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ReplyMode {
     WithFallback,
     WithoutFallback,
@@ -201,8 +199,7 @@ pub struct ForwardState {
     pub breaking_event: Option<BreakingEvent>,
     /// Since when the oldest event has waited for anything but `rateLimit` or a suspension. It is set after ten seconds.
     pub waiting_since: Option<Millis>,
-    /// `None`: a gateway before 0.7.0 has the queue.
-    pub letters: Option<LetterReport>,
+    pub letters: LetterReport,
     /// Reason of the last dead letter that the gateway has made since its start.
     pub last_letter_reason: Option<String>,
     /// Since when events don't reach the receiver. It is set once that has lasted for ten seconds.
@@ -230,7 +227,6 @@ impl ForwardState {
 
 /// The dead letters of a forward queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LetterReport {
     /// Number of those that have failed, and that nobody has retried or cancelled.
     pub unhandled: u64,
@@ -264,7 +260,6 @@ pub struct HookReport {
 
 /// Says how much an Ingestor uses of a gateway's journal, and what it has lost there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct JournalUsage {
     /// True if waiting events take half of the Ingestor's share.
     pub is_share_half_full: bool,
@@ -273,9 +268,8 @@ pub struct JournalUsage {
     pub last_evicted_at: Option<Millis>,
     /// Number of unreplayed dead letters, of the mapping and of all Destinations.
     pub dead_letters: u64,
-    /// Part of them that the mapping has failed on, and that nobody has cancelled. `None`: a gateway before 0.7.0 has
-    /// some dead letters, or there are none.
-    pub unhandled_mapping_letters: Option<u64>,
+    /// Part of them that the mapping has failed on, and that nobody has cancelled.
+    pub unhandled_mapping_letters: u64,
     /// Number of unhandled dead letters that deleted Ingestors of the same name have left.
     pub inherited_letters: u64,
     /// True if an unhandled dead letter is a week old.
@@ -288,7 +282,6 @@ pub struct JournalUsage {
 
 /// Reasons and messages of the conditions of an Ingestor with `placement`. `None`: the gateway doesn't judge one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct PlacementReport {
     pub regions_agree: Option<ForwardProblem>,
     pub failing_over: Option<ForwardProblem>,
@@ -296,10 +289,8 @@ pub struct PlacementReport {
 
 /// What a journal's fan-out says of a subscriber.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SubscriptionReport {
-    /// Reason of the condition `Ready`: `AsExpected`, `Pending` or `NotShared`. `None`: the Ingestor is no subscriber,
-    /// or the gateway runs a release that knows none.
+    /// Reason of the condition `Ready`: `AsExpected`, `Pending` or `NotShared`. `None`: the Ingestor is no subscriber.
     pub reason: Option<String>,
     /// Why the subscriber is `Degraded`.
     pub problem: Option<ForwardProblem>,
@@ -340,17 +331,11 @@ pub struct IngestorState {
     pub writes_held: Option<String>,
     /// The entries of `output.destinations`, and removed ones that still have events or dead letters.
     pub destinations: Vec<ForwardState>,
-    /// True if the gateway runs a release that ignores `output.destinations`.
-    pub lacks_forwarding: bool,
-    /// True if the gateway runs a release that ignores `response.after`, `whenFull` and the shaping of requests.
-    pub lacks_shaping: bool,
-    /// True if the gateway runs a release that ignores `reply` and `expireAfter`.
-    pub lacks_replies: bool,
     /// The Ingestor's `output.keepFor`. Only for the gateway's history: cores aren't told.
     pub keep_for: Option<Duration>,
-    /// `None`: the Ingestor has no `output.keepFor`, or the gateway runs a release that ignores it.
+    /// `None`: the Ingestor has no `output.keepFor`.
     pub history: Option<HistoryState>,
-    /// `None`: the Ingestor has no `register`, or the gateway runs a release that ignores it.
+    /// `None`: the Ingestor has no `register`.
     pub registration: Option<HookReport>,
     pub journal_usage: JournalUsage,
     pub placement: PlacementReport,

@@ -1,20 +1,12 @@
-//! Defines the calls by which a core sends Observations to a Destination through a gateway, and reports their number.
+//! Defines the call by which a core sends Observations to a Destination through a gateway.
 
 use std::{fmt, time::Duration};
 
 use base::{DestinationUid, Epoch, Holder};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use serde::{Deserialize, Serialize};
 
 use crate::Fenced;
-
-/// Number of Observations, and the limit at which some namespaces' events wait. 0 until told; old cores don't tell.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct StoredObservations {
-    pub count: u64,
-    pub limit: u64,
-}
 
 /// Request of a core to send Observations to a Destination. The gateway reads the Destination's address by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,10 +67,15 @@ pub enum NotSent {
     Fenced(#[from] Fenced),
     #[error("the gateway can't be reached: {0}")]
     Unreachable(String),
-    #[error("the gateways are of a release that knows no Destinations: update them")]
-    Unsupported,
     #[error("the gateway stops")]
     Closing,
+}
+
+impl NotSent {
+    /// Returns the answer of a journal that runs without a gateway.
+    pub(crate) fn no_gateway() -> Self {
+        Self::Unreachable("the journal has none".to_owned())
+    }
 }
 
 /// Sends Observations to Destinations. A request that has begun is finished even if its caller stops waiting.

@@ -39,8 +39,8 @@ pub struct PaceAnswer {
     pub usages: Vec<(IngestorUid, Usage)>,
     /// By the queue's id.
     pub marks: Vec<(IngestorUid, Marks)>,
-    /// By the clock that dates the gateway's events. `None`: its release doesn't tell.
-    pub time: Option<Millis>,
+    /// By the clock that dates the gateway's events.
+    pub time: Millis,
 }
 
 /// A gateway's side of the call.

@@ -13,7 +13,7 @@ use crate::{
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
     forward::ForwardQueues,
-    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
+    outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
     port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues},
 };
@@ -117,9 +117,5 @@ impl Intake for Parts<dyn Source> {
 
     fn pace(&self, request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
         self.0.pace(request)
-    }
-
-    fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
-        self.0.report_stored(stored)
     }
 }

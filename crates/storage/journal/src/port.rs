@@ -25,7 +25,7 @@ use crate::{
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
     forward::ForwardQueues,
-    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
+    outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
 };
 use base::{BorrowedEvent, PackedEvent, unpacked};
@@ -155,17 +155,12 @@ pub trait Intake: Send + Sync + fmt::Debug + 'static {
 
     /// Sends Observations to a Destination through the journal's gateway. The default has no gateway and sends nothing.
     fn send(&self, _sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
-        async { Err(NotSent::Unsupported) }.boxed()
+        async { Err(NotSent::no_gateway()) }.boxed()
     }
 
     /// Passes shares and bounds to the journal's gateway, also while it drains. The default has no gateway.
     fn pace(&self, _request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
-        async { Err(NotSent::Unsupported) }.boxed()
-    }
-
-    /// Tells the gateway how many Observations are stored, for its page. A report that gets lost isn't repeated.
-    fn report_stored(&self, _stored: StoredObservations) -> BoxFuture<'_, ()> {
-        async {}.boxed()
+        async { Err(NotSent::no_gateway()) }.boxed()
     }
 }
 

@@ -19,7 +19,7 @@ use super::{
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     facts::{FactSource, IngestorState},
-    outgoing::{Answer, NotSent, SendRequest, Sender, StoredObservations},
+    outgoing::{Answer, NotSent, SendRequest, Sender},
     pace::{PaceAnswer, PaceRequest, Paced},
     port::{IngestorStates, Intake, Queues},
 };
@@ -132,7 +132,6 @@ pub struct Local {
     draining: CancellationToken,
     destination_sender: Option<Arc<dyn Sender>>,
     paced: Option<Arc<dyn Paced>>,
-    stored_observations: watch::Sender<StoredObservations>,
 }
 
 impl Local {
@@ -147,7 +146,6 @@ impl Local {
             draining: CancellationToken::new(),
             destination_sender: None,
             paced: None,
-            stored_observations: watch::Sender::default(),
         }
     }
 
@@ -186,15 +184,6 @@ impl Local {
             Err(BatchError::Fenced(fenced)) => Err(fenced.into()),
             Err(BatchError::Closing) => Err(NotSent::Closing),
             _ => Ok(()),
-        }
-    }
-
-    /// Sets the channel that gets the cores' reports of how many Observations are stored.
-    #[must_use]
-    pub fn reporting_to(self, stored: watch::Sender<StoredObservations>) -> Self {
-        Self {
-            stored_observations: stored,
-            ..self
         }
     }
 
@@ -288,18 +277,13 @@ impl Intake for Local {
         self.journal.append_all(batch)
     }
 
-    fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()> {
-        self.stored_observations.send_replace(stored);
-        async {}.boxed()
-    }
-
     /// Sends Observations to a Destination through this process's gateway, if the calling core still owns it.
     fn send(&self, request: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         async move {
             let sender = self
                 .destination_sender
                 .as_ref()
-                .ok_or(NotSent::Unsupported)?;
+                .ok_or_else(NotSent::no_gateway)?;
             if self.draining.is_cancelled() {
                 return Err(NotSent::Closing);
             }
@@ -312,7 +296,7 @@ impl Intake for Local {
 
     fn pace(&self, request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
         async move {
-            let paced = self.paced.as_ref().ok_or(NotSent::Unsupported)?;
+            let paced = self.paced.as_ref().ok_or_else(NotSent::no_gateway)?;
             let mut asks = Vec::with_capacity(request.asks.len());
             for ask in request.asks {
                 let owned = self.check_owner(&ask.destination, &request.holder, ask.epoch);

@@ -5,8 +5,8 @@ use base::pace::{PACED, RATE_LIMITED, is_pacing_reason};
 use crate::{
     Tally,
     facts::{
-        ForwardProblem, ForwardState, HistoryState, IngestorState, JournalUsage, LetterReport,
-        RefusedRequests, RepeatCounts, SecretState, SubscriptionReport,
+        ForwardProblem, ForwardState, HistoryState, IngestorState, JournalUsage, RefusedRequests,
+        RepeatCounts, SecretState, SubscriptionReport,
     },
 };
 
@@ -64,9 +64,6 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         usage.evicted_dead_letters = usage
             .evicted_dead_letters
             .saturating_add(other_usage.evicted_dead_letters);
-        usage.unhandled_mapping_letters = unhandled_mapping_letters(usage)
-            .zip(unhandled_mapping_letters(&other_usage))
-            .map(|(one, other)| one.saturating_add(other));
         usage.dead_letters = usage.dead_letters.saturating_add(other_usage.dead_letters);
         usage.last_evicted_at = usage.last_evicted_at.max(other_usage.last_evicted_at);
         merged.handshakes = merged.handshakes.saturating_add(other.handshakes);
@@ -76,9 +73,6 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
         keep_worse_condition(&mut placement.failing_over, other.placement.failing_over);
         merge_subscriptions(&mut merged.subscription, other.subscription);
         merged.single |= other.single;
-        merged.lacks_forwarding |= other.lacks_forwarding;
-        merged.lacks_shaping |= other.lacks_shaping;
-        merged.lacks_replies |= other.lacks_replies;
         merged.endpoint = merged.endpoint.or(other.endpoint);
         merged.refused = merged.refused.or(other.refused);
         merged.history = merged.history.zip(other.history).map(merge_histories);
@@ -101,15 +95,10 @@ pub fn merge(per_gateway: impl IntoIterator<Item = IngestorState>) -> Option<Ing
     })
 }
 
-/// `None`: the gateway is too old to tell.
-#[must_use]
-pub fn unhandled_mapping_letters(usage: &JournalUsage) -> Option<u64> {
-    usage
-        .unhandled_mapping_letters
-        .or_else(|| (usage.dead_letters == 0).then_some(0))
-}
-
 fn merge_letters(sum: &mut JournalUsage, other: &JournalUsage) {
+    sum.unhandled_mapping_letters = sum
+        .unhandled_mapping_letters
+        .saturating_add(other.unhandled_mapping_letters);
     sum.inherited_letters = sum
         .inherited_letters
         .saturating_add(other.inherited_letters);
@@ -213,18 +202,12 @@ fn add_forward_queue(totals: &mut Vec<ForwardState>, queue: ForwardState) {
         .into_iter()
         .chain(queue.waiting_since)
         .min();
-    let given_up_at = |letters: Option<LetterReport>| letters?.last_given_up_at;
-    if total.last_letter_reason.is_none() || given_up_at(queue.letters) > given_up_at(total.letters)
-    {
+    let (letters, other) = (&mut total.letters, queue.letters);
+    if total.last_letter_reason.is_none() || other.last_given_up_at > letters.last_given_up_at {
         total.last_letter_reason = queue.last_letter_reason;
     }
-    total.letters = total
-        .letters
-        .zip(queue.letters)
-        .map(|(one, other)| LetterReport {
-            unhandled: one.unhandled.saturating_add(other.unhandled),
-            last_given_up_at: one.last_given_up_at.max(other.last_given_up_at),
-        });
+    letters.unhandled = letters.unhandled.saturating_add(other.unhandled);
+    letters.last_given_up_at = letters.last_given_up_at.max(other.last_given_up_at);
     total.host = total.host.take().or(queue.host);
     total.recent_problem = total.recent_problem.take().or(queue.recent_problem);
 }

@@ -16,7 +16,7 @@ use crate::{
     changes::{ChangeSet, Cursor},
     facts::IngestorState,
     forward::ForwardQueues,
-    outgoing::{Answer, NotSent, SendRequest, StoredObservations},
+    outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
     port::{Endpoints, IngestorStates, Intake, Letters, Log, Queues, no_forward_queues, owned},
 };
@@ -83,7 +83,7 @@ pub trait Journal: Send + Sync + fmt::Debug + 'static {
     /// Stores events from a source inside the cluster, such as changed Kubernetes objects. The default refuses them. It
     /// is for a journal that can't check whether the calling core owns the Ingestor's bucket.
     fn append_all(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
-        async { Err(BatchError::Unsupported) }.boxed()
+        async { Err(BatchError::Closing) }.boxed()
     }
 
     fn spec_in_force(&self, ingestor: &IngestorUid) -> Option<SpecText>;
@@ -209,22 +209,17 @@ pub trait Source: Send + Sync + fmt::Debug + 'static {
     /// Stores events from inside the cluster durably, as [`Intake::append_all`] does. This default implementation
     /// refuses them. It is for a journal that can't check whether the calling core owns the Ingestor's bucket.
     fn append(&self, _batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
-        async { Err(BatchError::Unsupported) }.boxed()
+        async { Err(BatchError::Closing) }.boxed()
     }
 
     /// Lets the gateway send Observations to a Destination, as [`Intake::send`] does. The default sends nothing.
     fn send(&self, _sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
-        async { Err(NotSent::Unsupported) }.boxed()
+        async { Err(NotSent::no_gateway()) }.boxed()
     }
 
     /// Passes shares and bounds to the gateway, as [`Intake::pace`] does. The default has no gateway.
     fn pace(&self, _request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
-        async { Err(NotSent::Unsupported) }.boxed()
-    }
-
-    /// Tells the gateway how many Observations are stored, as [`Intake::report_stored`] does.
-    fn report_stored(&self, _stored: StoredObservations) -> BoxFuture<'_, ()> {
-        async {}.boxed()
+        async { Err(NotSent::no_gateway()) }.boxed()
     }
 
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
@@ -256,7 +251,6 @@ impl<T: Queues + IngestorStates + Intake> Source for T {
         IngestorStates: fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>>;
         Intake: fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>>;
         Intake: fn pace(&self, request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>>;
-        Intake: fn report_stored(&self, stored: StoredObservations) -> BoxFuture<'_, ()>;
         Queues: fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>>;
         IngestorStates: fn gateway(&self) -> Option<Arc<str>>;
         IngestorStates: fn is_connected(&self) -> bool;

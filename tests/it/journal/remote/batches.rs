@@ -1,17 +1,16 @@
-//! Tests gateways that limit the events from inside the cluster, or are too old to take any.
+//! Tests gateways that limit the events from inside the cluster.
 
 use std::sync::{
     Arc,
     atomic::{AtomicU64, Ordering},
 };
 
-use base::{Holder, IngestorUid};
+use base::IngestorUid;
 use journal::{
     Source as _,
     batch::{BatchCounts, BatchError},
 };
-use remote::{limit::SourceLimit, server::Service};
-use tonic::service::Routes;
+use remote::limit::SourceLimit;
 
 use super::world::{Fleet, Setup, journal, local, uid};
 use crate::common::journal::batch;
@@ -76,29 +75,4 @@ async fn oversized_object_blocks_no_other() {
     batch.events[1].body = vec![b'x'; (8 << 20) + 1].into();
     let taken = remote.append(batch).await.unwrap();
     assert_eq!((taken.accepted, taken.too_large), (2, 1));
-}
-
-/// Returns the routes of a gateway of an earlier release, which has no method `Append`.
-fn without_append(service: Service) -> Routes {
-    let mut routes = Routes::default();
-    let router = routes.axum_router_mut();
-    for method in ["Follow", "Watch", "InForce", "HighestEpoch"] {
-        let path = format!("/zen.fabric.journal.v1.Journal/{method}");
-        *router = std::mem::take(router).route_service(&path, service.clone());
-    }
-    routes
-}
-
-#[tokio::test]
-async fn older_gateway_takes_no_batches() {
-    let fleet = Fleet::new();
-    let setup = Setup {
-        routes: without_append,
-        ..Setup::default()
-    };
-    let gateway = fleet.gateway_with(local(&journal(1)), setup).await;
-    let remote = fleet.connect(None, &gateway).await;
-    let refused = remote.append(batch(&uid(0), 0)).await;
-    assert_eq!(refused, Err(BatchError::Unsupported));
-    remote.open(Holder("core-0#1".into())).await.unwrap();
 }

@@ -49,14 +49,17 @@ impl Network for FakeDns {
 
 async fn attached(changes: &mut mpsc::Receiver<JournalChange>) -> LogId {
     match soon("a log is attached", changes.recv()).await {
-        Some(JournalChange::Attached(source)) => source.log(),
+        Some(JournalChange {
+            log,
+            client: Some(_),
+        }) => log,
         other => panic!("{other:?}"),
     }
 }
 
 async fn detached(changes: &mut mpsc::Receiver<JournalChange>) -> LogId {
     match soon("a log is detached", changes.recv()).await {
-        Some(JournalChange::Detached(log)) => log,
+        Some(JournalChange { log, client: None }) => log,
         other => panic!("{other:?}"),
     }
 }
@@ -74,7 +77,12 @@ async fn gateways_appear_and_leave() {
     });
     let tasks = Tasks::new();
     let network = Arc::clone(&names) as Arc<dyn Network>;
-    let mut changes = resolve::follow(vec!["gateways:7443".to_owned()], network, &tasks);
+    let mut changes = resolve::follow(
+        vec!["gateways:7443".to_owned()],
+        network,
+        Arc::default(),
+        &tasks,
+    );
     assert_eq!(attached(&mut changes).await, a.log());
     names.answer(&[at_one, at_two]);
     assert_eq!(attached(&mut changes).await, b.log());

@@ -25,11 +25,11 @@ use proto::journal::journal_client::JournalClient;
 use remote::{
     client::{self, Remote},
     limit::{SourceLimit, Unlimited},
-    server,
+    server::{Served, journals::Journals},
     view::{MapView, NoMap},
 };
 use tokio::{net::TcpListener, sync::watch};
-use tonic::{service::Routes, transport::Channel};
+use tonic::transport::Channel;
 
 use crate::common::{
     PATIENCE, counter,
@@ -50,8 +50,6 @@ pub(super) struct Setup {
     pub(super) map: Arc<dyn MapView>,
     /// Rate limit for events from watches inside the cluster.
     pub(super) limit: Arc<dyn SourceLimit>,
-    /// Selects the methods of the service, so that a test can leave some out, as in an older gateway.
-    pub(super) routes: fn(server::Service) -> Routes,
 }
 
 impl Default for Setup {
@@ -60,7 +58,6 @@ impl Default for Setup {
             address: testbed::ports::reserve_address().unwrap(),
             map: Arc::new(NoMap::default()),
             limit: Arc::new(Unlimited),
-            routes: Routes::new,
         }
     }
 }
@@ -108,8 +105,9 @@ impl Fleet {
             }
         };
         let address = listener.local_addr().unwrap();
-        let service = server::service_within(setup.limit, source, setup.map, &registry, &tasks);
-        let routes = (setup.routes)(service.unwrap());
+        let log = source.log();
+        let served = Served::new(setup.limit, source, setup.map, &registry, &tasks).unwrap();
+        let routes = Journals::new(served, log, Arc::new(|| false), &tasks).routes();
         let (cores, bounds) = (ExpectedPeer::role(Role::Core), Bounds::default());
         peer::serve(listener, credentials, cores, routes, &tasks, bounds);
         Gateway {

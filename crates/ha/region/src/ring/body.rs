@@ -25,7 +25,7 @@ pub(super) fn with_plain(body: &Bytes, digest: &PayloadDigest) -> pb::BatchedEve
     }
 }
 
-/// Returns an event that has only this body. Release 0.6.0 refuses it, since the digest isn't where it looks.
+/// Returns an event that has only this body.
 pub(super) fn with_compressed(body: &CompressedBody, digest: &PayloadDigest) -> pb::BatchedEvent {
     let compressed = pb::CompressedBody {
         lz4: body.lz4().clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
-use tonic::{Code, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::{LaterAnswer, OwnerOutcome, RingEvent, Transport, batches::Batches, event::OwnerTerms};
 use crate::{
@@ -17,8 +17,7 @@ use crate::{
 #[derive(Debug)]
 pub(super) struct Connection {
     transport: Transport,
-    /// `None`: the gateway is of a release without the stream.
-    batches: Option<Arc<Batches>>,
+    batches: Arc<Batches>,
     /// Cancelled when the connection is given up, so that no sender goes on waiting for a frozen owner.
     pub(super) lost: CancellationToken,
 }
@@ -30,10 +29,10 @@ impl Drop for Connection {
 }
 
 impl Connection {
-    pub(super) const fn new(transport: Transport, lost: CancellationToken) -> Self {
+    pub(super) fn new(transport: Transport, lost: CancellationToken) -> Self {
         Self {
             transport,
-            batches: None,
+            batches: Arc::default(),
             lost,
         }
     }
@@ -45,18 +44,14 @@ impl Connection {
 
     /// Returns a future that must be polled for events to get their outcomes, and that ends when the stream does.
     pub(super) async fn open_stream(
-        &mut self,
+        &self,
         has_store: bool,
-    ) -> Result<Option<BoxFuture<'static, Status>>, Status> {
-        let batches = Arc::<Batches>::default();
+    ) -> Result<BoxFuture<'static, Status>, Status> {
+        let batches = Arc::clone(&self.batches);
         let outgoing = Arc::clone(&batches).outgoing(has_store, self.lost.clone());
         let mut client = RingStreamClient::new(self.transport.clone());
-        let incoming = match client.exchange(outgoing).await {
-            Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-            opened => opened?.into_inner(),
-        };
-        self.batches = Some(Arc::clone(&batches));
-        Ok(Some(async move { batches.receive(incoming).await }.boxed()))
+        let incoming = client.exchange(outgoing).await?.into_inner();
+        Ok(async move { batches.receive(incoming).await }.boxed())
     }
 
     pub(super) async fn store(
@@ -64,10 +59,8 @@ impl Connection {
         event: &RingEvent,
         owner: OwnerTerms,
     ) -> Result<OwnerOutcome, Status> {
-        if let Some(batches) = &self.batches
-            && let Some(batched) = event.to_batched(owner)
-        {
-            return Ok(batches.store(batched).await);
+        if let Some(batched) = event.to_batched(owner) {
+            return Ok(self.batches.store(batched).await);
         }
         // This future is boxed, so that it doesn't enlarge that of every event.
         Box::pin(self.store_by_call(event, owner.uptime)).await

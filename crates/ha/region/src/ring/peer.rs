@@ -164,19 +164,18 @@ impl Peer {
         ring: &Arc<Ring>,
     ) -> Result<(Arc<Connection>, pb::Membership), AnyError> {
         let transport = ring.dialer.dial(self.address).await?;
-        let mut connection = Connection::new(transport, self.stop.child_token());
+        let connection = Connection::new(transport, self.stop.child_token());
         let answer = self.stand(ring, &connection).await?;
-        if let Some(receiving) = connection.open_stream(answer.is_stalled.is_some()).await? {
-            let (peer, lost) = (Arc::clone(self), connection.lost.clone());
-            let members = Arc::clone(ring);
-            ring.tasks.spawn("ring stream", async move {
-                if let Some(status) = lost.run_until_cancelled(receiving).await {
-                    lost.cancel();
-                    peer.disconnect(status.message());
-                    members.update_members();
-                }
-            });
-        }
+        let receiving = connection.open_stream(answer.is_stalled.is_some()).await?;
+        let (peer, lost) = (Arc::clone(self), connection.lost.clone());
+        let members = Arc::clone(ring);
+        ring.tasks.spawn("ring stream", async move {
+            if let Some(status) = lost.run_until_cancelled(receiving).await {
+                lost.cancel();
+                peer.disconnect(status.message());
+                members.update_members();
+            }
+        });
         Ok((Arc::new(connection), answer))
     }
 
@@ -217,7 +216,7 @@ impl Peer {
         else {
             return OwnerOutcome::Congested;
         };
-        // Read together, since the next connection may lead to an older release.
+        // Read together, since the next connection may lead to another process.
         let (connection, terms, reports_stalls) = {
             let state = self.state.lock();
             let answer = &state.last_answer;

@@ -32,7 +32,7 @@ use super::{
 };
 use base::{
     IngestorUid, KeyHash, LogId, Millis, PackedEvent, PackedHeaders, PayloadDigest, new_event,
-    tasks::Tasks, testing::clock::RuntimeClock,
+    permits::PermitRules, tasks::Tasks, testing::clock::RuntimeClock,
 };
 
 const COMMIT: Duration = Duration::from_millis(20);
@@ -55,6 +55,10 @@ impl RingHost for Owner {
 
     fn compresses_bodies(&self) -> bool {
         self.compresses_bodies.load(Relaxed)
+    }
+
+    fn permit_rules(&self) -> Option<&dyn PermitRules> {
+        None
     }
 
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
@@ -83,25 +87,30 @@ impl RingHost for Caller {
         None
     }
 
+    fn compresses_bodies(&self) -> bool {
+        false
+    }
+
+    fn permit_rules(&self) -> Option<&dyn PermitRules> {
+        None
+    }
+
     fn store(&self, _: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
         panic!("it is no member")
     }
 }
 
-/// Leads to the owner. Without `has_stream`, that answers as release 0.3 does.
+/// Leads to the owner.
 #[derive(Debug)]
 struct Network {
     routes: Routes,
-    has_stream: bool,
 }
 
 impl Dialer for Network {
     fn dial(&self, _: SocketAddr) -> BoxFuture<'_, Result<Transport, BoxError>> {
-        let (routes, has_stream) = (self.routes.clone(), self.has_stream);
+        let routes = self.routes.clone();
         let serve = move |request: Request<Body>| {
-            let is_known = has_stream || !request.uri().path().contains("RingStream");
-            let routes = Some(routes.clone()).filter(|_| is_known);
-            let response = routes.unwrap_or_default().oneshot(request);
+            let response = routes.clone().oneshot(request);
             response.map(|response| Ok::<_, Status>(response.unwrap()))
         };
         ready(Ok(Transport::new(tower::service_fn(serve)))).boxed()
@@ -115,9 +124,9 @@ struct Pair {
 }
 
 impl Pair {
-    async fn start(has_stream: bool) -> Self {
+    async fn start() -> Self {
         let start = |host: Arc<dyn RingHost>, routes, tasks: &Tasks| {
-            let dialer = Arc::new(Network { routes, has_stream });
+            let dialer = Arc::new(Network { routes });
             let clock = Arc::new(RuntimeClock::at(Millis(0)));
             let options = Options::new(String::new(), 0);
             Ring::without_peers(options, host, dialer, clock, tasks, &Registry::new())
@@ -188,7 +197,7 @@ fn event(id: &str) -> RingEvent {
 
 #[tokio::test(start_paused = true)]
 async fn events_share_batches_and_each_gets_its_own_outcome() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     let send = async |number: u64| {
         sleep(Duration::from_millis(number)).await;
         pair.store(event(&number.to_string())).await
@@ -205,15 +214,15 @@ async fn events_share_batches_and_each_gets_its_own_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_large_event_a_waiting_sender_and_an_earlier_release_get_a_call() {
+async fn a_large_event_and_a_waiting_sender_get_a_call() {
     let mut large = event("a");
     large.event.body = vec![1; 100_000].into();
     let waiting = RingEvent {
         wait_seconds: Some(1),
         ..event("a")
     };
-    for (has_stream, mut sent) in [(true, large), (true, waiting), (false, event("a"))] {
-        let pair = Pair::start(has_stream).await;
+    for mut sent in [large, waiting] {
+        let pair = Pair::start().await;
         assert_eq!(pair.store(sent.clone()).await, "a");
         (sent.has_digest, sent.event.payload) = (false, PayloadDigest([0; 32]));
         assert_eq!(pair.received(), [sent]);
@@ -222,7 +231,7 @@ async fn a_large_event_a_waiting_sender_and_an_earlier_release_get_a_call() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_event_holds_up_no_other_and_one_that_is_given_up_is_not_sent() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     let slow = pair.store(event("slow"));
     let others = async {
         sleep(Duration::from_millis(1)).await;
@@ -237,7 +246,7 @@ async fn a_slow_event_holds_up_no_other_and_one_that_is_given_up_is_not_sent() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stream_that_ends_refuses_its_events_and_takes_the_owner_out_at_once() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     let start = Instant::now();
     let stop = sleep(COMMIT).map(|()| pair.owners_tasks.token().cancel());
     let (outcome, ()) = tokio::join!(pair.store(event("slow")), stop);
@@ -248,7 +257,7 @@ async fn a_stream_that_ends_refuses_its_events_and_takes_the_owner_out_at_once()
 
 #[tokio::test(start_paused = true)]
 async fn an_event_that_finds_the_way_to_owners_full_is_not_sent() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     let mut large = event("slow");
     large.event.body = vec![1; MAX_BODY_BYTES].into();
     let outcomes = join_all((0..40).map(|_| pair.store(large.clone()))).await;

@@ -11,13 +11,12 @@ use super::Remote;
 use crate::{JOURNAL_METADATA, pb};
 use base::LogId;
 
-/// One journal at one gateway. If any part of this changes, the core connects anew. The default is the only journal of
-/// a gateway of an earlier release.
+/// One journal at one gateway. If any part of this changes, the core connects anew. The default is the local journal.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct JournalKey {
     /// Empty for the local journal.
     pub(crate) name: String,
-    /// `None`: the gateway has no list.
+    /// `None`: the key isn't from a list.
     pub(crate) log: Option<LogId>,
     pub(crate) epoch: u64,
     pub(crate) has_store: bool,

@@ -134,7 +134,7 @@ fn encode_event(event: SourceEvent) -> (pb::SourcedEvent, Bytes) {
 }
 
 /// Encodes the result of appending a batch as a protobuf response. `Taken` means stored, and `known` counts the
-/// duplicates. `None`: the protocol has no variant for the error (journal unreachable, or batches unsupported).
+/// duplicates. `None`: the journal is unreachable, for which the protocol has no variant.
 pub fn from_outcome(outcome: Result<BatchCounts, BatchError>) -> Option<pb::AppendResponse> {
     let outcome = match outcome {
         Ok(counts) => Outcome::Taken(pb::Taken {
@@ -147,7 +147,7 @@ pub fn from_outcome(outcome: Result<BatchCounts, BatchError>) -> Option<pb::Appe
         Err(BatchError::Full(why)) => Outcome::Full(why),
         Err(BatchError::Disk(why)) => Outcome::Disk(why),
         Err(BatchError::Closing) => Outcome::Closing(true),
-        Err(BatchError::Unreachable(_) | BatchError::Unsupported) => return None,
+        Err(BatchError::Unreachable(_)) => return None,
     };
     let outcome = Some(outcome);
     Some(pb::AppendResponse { outcome })

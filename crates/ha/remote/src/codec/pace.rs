@@ -79,7 +79,7 @@ pub(crate) fn from_pace_answer(answer: PaceAnswer) -> pb::PaceResponse {
     pb::PaceResponse {
         usages: answer.usages.into_iter().map(from_usage).collect(),
         marks: answer.marks.into_iter().map(from_marks).collect(),
-        time: answer.time.map(|at| at.0),
+        time: Some(answer.time.0),
     }
 }
 
@@ -107,7 +107,11 @@ pub(crate) fn parse_pace_answer(answer: pb::PaceResponse) -> Result<PaceAnswer, 
             .into_iter()
             .map(parse_marks)
             .collect::<Result<_, _>>()?,
-        time: answer.time.map(Millis),
+        time: Millis(
+            answer
+                .time
+                .ok_or(Malformed("an answer has the gateway's time"))?,
+        ),
     })
 }
 
@@ -211,16 +215,14 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_keeps_its_time_or_the_lack_of_one() {
-        for time in [None, Some(Millis(7))] {
-            let answer = PaceAnswer {
-                time,
-                ..PaceAnswer::default()
-            };
-            assert_eq!(
-                parse_pace_answer(from_pace_answer(answer.clone())),
-                Ok(answer)
-            );
-        }
+    fn an_answer_keeps_its_time_and_needs_one() {
+        let answer = PaceAnswer {
+            time: Millis(7),
+            ..PaceAnswer::default()
+        };
+        let mut message = from_pace_answer(answer.clone());
+        assert_eq!(parse_pace_answer(message.clone()), Ok(answer));
+        message.time = None;
+        assert!(parse_pace_answer(message).is_err());
     }
 }

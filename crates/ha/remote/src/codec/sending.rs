@@ -47,9 +47,8 @@ pub fn from_sending(request: SendRequest) -> pb::SendRequest {
 }
 
 /// Encodes the result of sending to a Destination as protobuf. `Held` means that sending is blocked for now, as by an
-/// unusable Secret. `None`: the protocol has no variant for the error (unreachable, or sending unsupported).
-#[must_use]
-pub fn from_sent(result: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
+/// unusable Secret. It fails for `Unreachable`, for which the protocol has no variant.
+pub fn from_sent(result: Result<Answer, NotSent>) -> Result<pb::SendResponse, NotSent> {
     let outcome = match result {
         Ok(answer) => Outcome::Answered(pb::Answered {
             status: answer.status.into(),
@@ -61,10 +60,10 @@ pub fn from_sent(result: Result<Answer, NotSent>) -> Option<pb::SendResponse> {
         Err(NotSent::Held { reason, message }) => Outcome::Held(pb::Held { reason, message }),
         Err(NotSent::Fenced(fenced)) => Outcome::Fenced(from_fenced(&fenced)),
         Err(NotSent::Closing) => Outcome::Closing(true),
-        Err(NotSent::Unreachable(_) | NotSent::Unsupported) => return None,
+        Err(error @ NotSent::Unreachable(_)) => return Err(error),
     };
     let outcome = Some(outcome);
-    Some(pb::SendResponse { outcome })
+    Ok(pb::SendResponse { outcome })
 }
 
 /// Parses a gateway's result of sending to a Destination: the receiver's answer, or why there is none. `Held`: sending

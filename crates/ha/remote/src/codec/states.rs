@@ -1,7 +1,5 @@
 //! Converts messages with the event counts and states of Ingestors.
 
-mod older_queue;
-
 use crate::pb;
 use base::{
     Millis,
@@ -103,17 +101,17 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
         .refused_requests
         .into_iter()
         .map(parse_refused_requests);
-    let mut placement = PlacementReport::default();
-    placement.regions_agree = state.regions_agree.map(parse_problem);
-    placement.failing_over = state.failing_over.map(parse_problem);
-    let mut subscription = SubscriptionReport::default();
-    subscription.reason = state.subscription_reason;
-    subscription.problem = state.subscription_problem.map(parse_problem);
     Ok(IngestorState {
         dropped_repeats,
-        subscription,
+        subscription: SubscriptionReport {
+            reason: state.subscription_reason,
+            problem: state.subscription_problem.map(parse_problem),
+        },
         journal_usage,
-        placement,
+        placement: PlacementReport {
+            regions_agree: state.regions_agree.map(parse_problem),
+            failing_over: state.failing_over.map(parse_problem),
+        },
         is_of_destination: state.is_of_destination,
         generation: state.generation,
         serving: state.serving,
@@ -131,9 +129,6 @@ pub fn facts(state: pb::Facts) -> Result<IngestorState, Malformed> {
             .into_iter()
             .map(parse_forward_queue)
             .collect(),
-        lacks_forwarding: !state.can_forward,
-        lacks_shaping: !state.can_shape,
-        lacks_replies: !state.can_reply,
         handshakes: state.handshakes,
         keep_for: None,
         history: state.history.map(|history| HistoryState {
@@ -162,14 +157,11 @@ fn encode_problem(ForwardProblem { reason, message }: ForwardProblem) -> pb::For
 }
 
 fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
-    let letters = queue.unhandled_dead_letters.map(|unhandled| {
-        let mut letters = LetterReport::default();
-        letters.unhandled = unhandled;
-        letters.last_given_up_at = queue.last_given_up_at.map(Millis);
-        letters
-    });
     let mut state = ForwardState {
-        letters,
+        letters: LetterReport {
+            unhandled: queue.unhandled_dead_letters.unwrap_or(0),
+            last_given_up_at: queue.last_given_up_at.map(Millis),
+        },
         last_letter_reason: queue.last_letter_reason,
         breaking_event: queue
             .breaking_event
@@ -198,9 +190,6 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
         behind_since: queue.behind_since.map(Millis),
         recent_problem: queue.recent_problem.map(parse_problem),
     };
-    if state.letters.is_none() {
-        older_queue::read_messages(&mut state);
-    }
     remove_quotes(&mut state);
     state
 }
@@ -225,8 +214,8 @@ fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
         breaking_event,
         cancel_command: cancel_command.unwrap_or_default(),
         waiting_since: queue.waiting_since.map(|at| at.0),
-        unhandled_dead_letters: queue.letters.map(|it| it.unhandled),
-        last_given_up_at: queue.letters.and_then(|it| Some(it.last_given_up_at?.0)),
+        unhandled_dead_letters: Some(queue.letters.unhandled),
+        last_given_up_at: queue.letters.last_given_up_at.map(|at| at.0),
         last_letter_reason: queue.last_letter_reason,
         name: queue.name,
         queued: queue.queued,
@@ -250,26 +239,26 @@ fn encode_forward_queue(queue: &ForwardState) -> pb::ForwardQueue {
 }
 
 fn parse_journal_usage(state: &pb::Facts) -> JournalUsage {
-    let mut usage = JournalUsage::default();
-    usage.is_share_half_full = state.share_half_full;
-    usage.evicted_dead_letters = state.evicted_dead_letters;
-    usage.forgets_ids = state.forgets_ids;
-    usage.inherited_letters = state.inherited_letters;
-    usage.has_overdue_letters = state.has_overdue_letters;
-    usage.letter_share_tenths = state.letter_share_tenths;
-    usage.dead_letters = state.dead_letters;
-    usage.unhandled_mapping_letters = state.unhandled_mapping_letters;
-    usage.last_evicted_at = state.last_evicted_at.map(Millis);
-    usage
+    JournalUsage {
+        is_share_half_full: state.share_half_full,
+        evicted_dead_letters: state.evicted_dead_letters,
+        forgets_ids: state.forgets_ids,
+        inherited_letters: state.inherited_letters,
+        has_overdue_letters: state.has_overdue_letters,
+        letter_share_tenths: state.letter_share_tenths,
+        dead_letters: state.dead_letters,
+        unhandled_mapping_letters: state.unhandled_mapping_letters.unwrap_or(0),
+        last_evicted_at: state.last_evicted_at.map(Millis),
+    }
 }
 
 fn parse_repeats(state: &pb::Facts) -> RepeatCounts {
-    let mut repeats = RepeatCounts::default();
-    repeats.count = state.dropped_repeats;
-    repeats.with_other_body = state.repeats_with_other_body;
-    repeats.last_id.clone_from(&state.last_repeat_id);
-    repeats.last_at = state.last_repeat_at.map(Millis);
-    repeats
+    RepeatCounts {
+        count: state.dropped_repeats,
+        with_other_body: state.repeats_with_other_body,
+        last_id: state.last_repeat_id.clone(),
+        last_at: state.last_repeat_at.map(Millis),
+    }
 }
 
 fn parse_refused_requests(requests: pb::RefusedRequests) -> RefusedRequests {
@@ -338,7 +327,7 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
         share_half_full: state.journal_usage.is_share_half_full,
         evicted_dead_letters: state.journal_usage.evicted_dead_letters,
         dead_letters: state.journal_usage.dead_letters,
-        unhandled_mapping_letters: state.journal_usage.unhandled_mapping_letters,
+        unhandled_mapping_letters: Some(state.journal_usage.unhandled_mapping_letters),
         last_evicted_at: state.journal_usage.last_evicted_at.map(|at| at.0),
         is_of_destination: state.is_of_destination,
         refused_expression: expression,
@@ -352,9 +341,10 @@ pub fn from_facts(state: &IngestorState) -> pb::Facts {
             .iter()
             .map(encode_forward_queue)
             .collect(),
-        can_forward: !state.lacks_forwarding,
-        can_shape: !state.lacks_shaping,
-        can_reply: !state.lacks_replies,
+        // Without these three, a core of 0.7.0 takes the gateway for outdated.
+        can_forward: true,
+        can_shape: true,
+        can_reply: true,
         regions_agree: state.placement.regions_agree.clone().map(encode_problem),
         failing_over: state.placement.failing_over.clone().map(encode_problem),
         subscription_reason: state.subscription.reason.clone(),

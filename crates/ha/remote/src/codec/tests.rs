@@ -126,16 +126,17 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
     parts.prop_map(|(flags, lists, secret, refused, endpoint)| {
         let (generation, serving, share_full) = flags;
         let (unused, refused_requests) = lists;
-        let mut journal_usage = journal::facts::JournalUsage::default();
-        journal_usage.is_share_half_full = serving;
-        journal_usage.evicted_dead_letters = 6;
-        journal_usage.dead_letters = 4;
-        journal_usage.unhandled_mapping_letters = Some(1);
-        journal_usage.forgets_ids = !serving;
-        journal_usage.inherited_letters = 3;
-        journal_usage.has_overdue_letters = serving;
-        journal_usage.letter_share_tenths = 7;
-        journal_usage.last_evicted_at = generation.map(Millis);
+        let journal_usage = journal::facts::JournalUsage {
+            is_share_half_full: serving,
+            evicted_dead_letters: 6,
+            dead_letters: 4,
+            unhandled_mapping_letters: 1,
+            forgets_ids: !serving,
+            inherited_letters: 3,
+            has_overdue_letters: serving,
+            letter_share_tenths: 7,
+            last_evicted_at: generation.map(Millis),
+        };
         IngestorState {
             subscription: Default::default(),
             journal_usage,
@@ -152,23 +153,19 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             refused_requests,
             writes_held: None,
             destinations: forward_states(serving),
-            lacks_forwarding: share_full,
-            lacks_shaping: serving,
-            lacks_replies: !serving,
             handshakes: 4,
-            dropped_repeats: {
-                let mut repeats = journal::facts::RepeatCounts::default();
-                (repeats.count, repeats.with_other_body) = (3, 2);
-                (repeats.last_id, repeats.last_at) = ("evt_1".to_owned(), generation.map(Millis));
-                repeats
+            dropped_repeats: journal::facts::RepeatCounts {
+                count: 3,
+                with_other_body: 2,
+                last_id: "evt_1".to_owned(),
+                last_at: generation.map(Millis),
             },
-            placement: {
-                let mut placement = journal::facts::PlacementReport::default();
-                placement.failing_over = Some(journal::facts::ForwardProblem {
+            placement: journal::facts::PlacementReport {
+                regions_agree: None,
+                failing_over: Some(journal::facts::ForwardProblem {
                     reason: "DestinationDown".to_owned(),
                     message: "billing is paused".to_owned(),
-                });
-                placement
+                }),
             },
             keep_for: None,
             registration: serving.then(|| journal::facts::HookReport {
@@ -196,10 +193,11 @@ fn forward_states(is_filled: bool) -> Vec<journal::facts::ForwardState> {
         reason: reason.into(),
         message: "why".into(),
     };
-    let mut letters = journal::facts::LetterReport::default();
-    (letters.unhandled, letters.last_given_up_at) = (2, Some(Millis(4)));
     let state = journal::facts::ForwardState {
-        letters: Some(letters),
+        letters: journal::facts::LetterReport {
+            unhandled: 2,
+            last_given_up_at: Some(Millis(4)),
+        },
         last_letter_reason: Some("Expired".into()),
         breaking_event: Some(base::failing_events::BreakingEvent::new(
             "e1".into(),
@@ -415,4 +413,15 @@ fn a_gateway_of_0_7_0_brings_no_text_of_a_response() {
     let all = format!("{:?} {:?}", state.unwrap(), answer.unwrap());
     assert!(!all.contains("ann@"), "{all}");
     assert_eq!(all.matches("422").count(), 4, "{all}");
+}
+
+#[test]
+fn a_core_of_0_7_0_takes_no_gateway_for_an_older_one() {
+    let sent = from_facts(&IngestorState {
+        destinations: vec![journal::facts::ForwardState::default()],
+        ..IngestorState::default()
+    });
+    assert!(sent.can_forward && sent.can_shape && sent.can_reply);
+    assert_eq!(sent.unhandled_mapping_letters, Some(0));
+    assert_eq!(sent.destinations[0].unhandled_dead_letters, Some(0));
 }

@@ -8,7 +8,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 use tokio_util::sync::DropGuard;
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Status, transport::Channel};
 use tracing::{info, warn};
 
 use crate::{
@@ -24,9 +24,6 @@ use base::tasks::Tasks;
 
 /// Wait before trying a gateway again. It is short because the gRPC channel has its own backoff, of up to a second.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
-
-/// How often a gateway without the list is asked again, since it may be upgraded at the same address.
-const OLD_GATEWAY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Time without a list after which the journals of a gateway with a store count as gone: three lists are missed.
 const SILENCE: Duration = Duration::from_secs(3);
@@ -134,11 +131,6 @@ impl Gateway {
         let mut is_logged = false;
         while !lists.is_closed() {
             let status = self.receive_until_break(&lists).await;
-            if status.code() == Code::Unimplemented {
-                lists.send_replace([(JournalKey::default(), Activity::default())].into());
-                sleep(OLD_GATEWAY_PAUSE).await;
-                continue;
-            }
             // Once there was a list, the clients of its journals log the breaks.
             if lists.borrow().is_empty() && !std::mem::replace(&mut is_logged, true) {
                 warn!(address = %self.address, %status, "a gateway can't be reached; it is tried again");
@@ -235,7 +227,7 @@ impl Gateway {
                 Ok(client) => {
                     let log = client.log();
                     // Otherwise the list is outdated, and the next one ends this task.
-                    if listed.key.log.is_none_or(|listed| listed == log) {
+                    if listed.key.log == Some(log) {
                         info!(%address, %log, journal, "a gateway is reached");
                         return client;
                     }

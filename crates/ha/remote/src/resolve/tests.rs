@@ -27,7 +27,6 @@ use journal::{
     Local,
     batch::{Batch, BatchError},
     cases::Nothing,
-    outgoing::NotSent,
     pace::PaceRequest,
     wal::{Options, Wal},
 };
@@ -125,15 +124,20 @@ impl WithStore {
     }
 }
 
-struct Core(mpsc::Receiver<RemoteChange>);
+struct Core(mpsc::Receiver<JournalChange>);
 
 impl Core {
     fn follow(addresses: &[SocketAddr]) -> Self {
         let entries = addresses.iter().map(SocketAddr::to_string).collect();
-        Self(follow_remotes(entries, Arc::new(Loopback), &Tasks::new()))
+        Self(follow(
+            entries,
+            Arc::new(Loopback),
+            Arc::default(),
+            &Tasks::new(),
+        ))
     }
 
-    async fn next(&mut self) -> RemoteChange {
+    async fn next(&mut self) -> JournalChange {
         let change = tokio::time::timeout(PATIENCE, self.0.recv()).await;
         change.unwrap().unwrap()
     }
@@ -227,9 +231,16 @@ async fn a_stored_journal_without_its_lease_is_unlisted_and_answers_nothing() {
         let (holder, asks) = (holder(), Vec::new());
         stored.pace(PaceRequest { holder, asks })
     };
-    assert_eq!(pace().await, Err(NotSent::Unsupported), "the call arrives");
+    let arrives = async || {
+        pace()
+            .await
+            .unwrap_err()
+            .to_string()
+            .contains("the journal has none")
+    };
+    assert!(arrives().await);
     has_lease.set(false);
-    assert!(matches!(pace().await, Err(NotSent::Unreachable(_))));
+    assert!(!arrives().await);
     assert_eq!(core.detached().await, stored.log());
     assert!(stored.is_withdrawn());
     has_lease.set(true);
@@ -264,19 +275,13 @@ async fn a_silent_gateway_loses_its_journals_only_if_it_has_a_store() {
 }
 
 #[tokio::test]
-async fn gateways_and_cores_of_an_earlier_release_use_the_local_journal() {
+async fn a_call_that_names_no_journal_gets_the_local_one() {
     let tasks = Tasks::new();
-    let (only, log) = served(2, "old", &tasks);
-    let old_gateway = Routes::new(crate::server::Service::new(only));
-    let mut core = Core::follow(&[serve(old_gateway, &tasks).await]);
-    let client = core.attached().await;
-    assert_eq!((client.log(), client.is_accepting()), (log, None));
-
     let gateway = WithStore::start(1).await;
     let on = Switch::new(true);
     let _listing = gateway.hold(1, &on, &on);
-    let old_core = client::connect(Loopback.channel(gateway.address), &tasks).await;
-    assert_eq!(old_core.unwrap().gateway().as_deref(), Some("gw-local"));
+    let client = client::connect(Loopback.channel(gateway.address), &tasks).await;
+    assert_eq!(client.unwrap().gateway().as_deref(), Some("gw-local"));
 }
 
 #[tokio::test]
@@ -288,8 +293,7 @@ async fn core_learns_whose_journal_was_adopted_for_silence_and_who_falls_silent(
     );
     let (contacts, tasks) = (Arc::<Contacts>::default(), Tasks::new());
     let entries = vec![gateway.address.to_string()];
-    let _changes: mpsc::Receiver<RemoteChange> =
-        follow_with_contacts(entries, Arc::new(Loopback), Arc::clone(&contacts), &tasks);
+    let _changes = follow(entries, Arc::new(Loopback), Arc::clone(&contacts), &tasks);
     let (served, log) = served(100, "gw-0", &gateway.tasks);
     let journal = StoredJournal::new("gw-0".into(), log, 2, served, yes.check(), yes.check());
     let journal = journal.with_silent_holder("gw-3".into(), is_recent.check());

@@ -1,6 +1,6 @@
 //! Serves all journals of one gateway on one port, and tells cores which there are.
 //!
-//! A call names a stored journal in its metadata. Without that it gets the local one, as cores of earlier releases do.
+//! A call names a stored journal in its metadata. Without that it gets the local one.
 
 use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
 
@@ -291,13 +291,6 @@ impl Journal for Journals {
         request: Request<pb::SendRequest>,
     ) -> Result<Response<pb::SendResponse>, Status> {
         self.select(&request)?.send(request).await
-    }
-
-    async fn report_stored(
-        &self,
-        request: Request<pb::ReportStoredRequest>,
-    ) -> Result<Response<pb::ReportStoredResponse>, Status> {
-        self.select(&request)?.report_stored(request).await
     }
 
     async fn pace(

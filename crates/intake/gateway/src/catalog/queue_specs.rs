@@ -161,7 +161,6 @@ pub(super) fn forward_entries(
             is_awaited,
             reply: reply.filter(|_| is_awaited),
             recent_problem: mistake,
-            letters: Some(journal::facts::LetterReport::default()),
             ..ForwardState::default()
         }
     };

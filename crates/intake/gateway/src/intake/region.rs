@@ -45,7 +45,6 @@ pub(crate) struct ForwardedEventSink {
     pub(crate) terminating: CancellationToken,
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl Taker for ForwardedEventSink {
     /// Reports whether this gateway accepts events from other regions. `refuses` is the reason why it doesn't. `alone`
     /// says that only this gateway is stopping, so the caller should reconnect to reach another one.
@@ -57,11 +56,7 @@ impl Taker for ForwardedEventSink {
         }
     }
 
-    fn take(&self, event: ForwardedEvent) -> BoxFuture<'_, Outcome> {
-        self.take_on_terms(event, Terms::default())
-    }
-
-    fn take_on_terms(&self, event: ForwardedEvent, terms: Terms) -> BoxFuture<'_, Outcome> {
+    fn take(&self, event: ForwardedEvent, terms: Terms) -> BoxFuture<'_, Outcome> {
         let storing = self.intake.store_forwarded(event, terms);
         storing
             .map(|result| result.unwrap_or_else(Outcome::Refused))

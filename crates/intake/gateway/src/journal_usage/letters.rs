@@ -66,7 +66,7 @@ impl<'a> LetterReview<'a> {
                     0
                 };
                 usage.dead_letters += counts.unreplayed;
-                *usage.unhandled_mapping_letters.get_or_insert(0) += of_mapping;
+                usage.unhandled_mapping_letters += of_mapping;
                 usage.has_overdue_letters |= is_overdue(counts, now);
             }
             // Those of a queue with `whenFull: DropOldest` give way, so they never fill the share.

@@ -6,7 +6,6 @@ with_names! {
     /// Reason in a Destination's conditions, in an Ingestor's `status.destinations`, or of a forwarded event's dead
     /// letter. The variant's name is the text in the object.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-    #[non_exhaustive]
     pub enum DestinationReason: as_str {
         /// No problem is known.
         AsExpected,
@@ -54,8 +53,6 @@ with_names! {
         GatewayBusy,
         /// No gateway takes the Observations.
         GatewayUnavailable,
-        /// The cores run a release that knows no receivers of forwarded events.
-        CoreOutdated,
         /// The API server returns no Observations.
         SourceUnavailable,
         /// A gateway can't read the events from its disk.
@@ -76,8 +73,6 @@ with_names! {
         ReceiverRejected,
         /// The token endpoint of `oauth2` gives no token.
         TokenRefused,
-        /// A gateway runs a release that ignores a field of the Destination.
-        GatewayOutdated,
         /// Events wait for `rateLimit`, which is no failure.
         RateLimited,
         /// Events of an entry with `ordered` wait for earlier ones of their keys, which is no failure.

@@ -2,7 +2,7 @@
 
 use kube::ResourceExt as _;
 
-use super::{Ingestor, IngestorStatus, forward_reasons::GATEWAY_OUTDATED};
+use super::{Ingestor, IngestorStatus};
 use crate::condition::{ConditionType, Reason};
 
 /// State of an Ingestor's webhook endpoint, derived from the Ingestor's status.
@@ -62,8 +62,7 @@ fn endpoint_state(status: &IngestorStatus) -> State {
     let degraded = find(ConditionType::Degraded);
     let backlog_full = degraded.filter(|degraded| degraded.reason == Reason::BacklogFull.as_str());
     match ready
-        // An outdated gateway still accepts events.
-        .filter(|ready| ready.status == "False" && ready.reason != GATEWAY_OUTDATED)
+        .filter(|ready| ready.status == "False")
         .or(backlog_full)
     {
         Some(cause) => State::Closed {

@@ -23,8 +23,6 @@ pub const FORWARD_MESSAGE: usize = 1_024;
 pub mod forward_reasons {
     /// An Ingestor is `Degraded`: its events have failed to reach a Destination for ten seconds.
     pub const DESTINATION_BEHIND: &str = "DestinationBehind";
-    /// An Ingestor isn't `Ready`: a gateway runs a release that doesn't forward, or that ignores a field of the Ingestor.
-    pub const GATEWAY_OUTDATED: &str = "GatewayOutdated";
     /// An Ingestor is `Degraded`: an entry with `whenFull: DropOldest` has lost events in the last ten minutes.
     pub const EVENTS_DROPPED: &str = "EventsDropped";
     /// An Ingestor is `Degraded`: in the last ten minutes, a Destination has sent a changed value, or a body that doesn't fit its type.

@@ -19,7 +19,7 @@ pub mod placement_conditions {
     pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
     /// Reason of `RegionsAgree=False`: a region of `placement` doesn't serve the Ingestor.
     pub const INGESTOR_MISSING: &str = "IngestorMissing";
-    /// Reason of `RegionsAgree=Unknown`: a region is silent, or its release is too old.
+    /// Reason of `RegionsAgree=Unknown`: a region is silent.
     pub const NOT_COMPARED: &str = "NotCompared";
     /// Says whether this region offers new events to others, by `placement.failover`.
     pub const FAILING_OVER: &str = "FailingOver";

@@ -142,16 +142,6 @@ pub struct HmacAuth {
     pub allow_unsigned_body: bool,
 }
 
-impl HmacAuth {
-    /// Returns whether it has a value that gateways of the release before replies can't read.
-    pub(crate) fn needs_replies_release(&self) -> bool {
-        let template = self.template.as_deref().unwrap_or_default();
-        self.separator == Some(Separator::CommaAndSpace)
-            || self.timestamp_format == Some(TimestampFormat::Rfc3339WithoutZone)
-            || template.contains("{decodedUrl}")
-    }
-}
-
 /// A signature by the sender's private key, over the body or over a template with parts of the request.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]

@@ -353,7 +353,6 @@ fn summarize_omitted(content: &MessageContent) -> Option<String> {
         return None;
     }
     let by_severity = format!("and {}", parts.join(", "));
-    // Cores of earlier releases send no groups.
     if content.omitted_groups.is_empty() {
         return Some(by_severity);
     }

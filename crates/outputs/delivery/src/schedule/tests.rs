@@ -13,6 +13,10 @@ const FAILS: Option<Failure> = Some(Failure {
 });
 
 impl Backlog for BTreeMap<Position, u32> {
+    fn is_replay(&self, _: Position) -> bool {
+        false
+    }
+
     fn oldest_after(&self, after: Option<Position>) -> Option<Queued> {
         let from = after.map_or(Position(0), |after| Position(after.0 + 1));
         let (&position, &bytes) = self.range(from..).next()?;

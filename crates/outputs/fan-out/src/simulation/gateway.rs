@@ -129,7 +129,6 @@ pub(super) struct Gateway {
     pub(super) board: Arc<Board>,
     pub(super) disk: SimDisk,
     pub(super) host: Arc<Surroundings>,
-    fan_out: Arc<FanOut>,
     tasks: [JoinHandle<()>; 2],
 }
 
@@ -185,8 +184,7 @@ impl Gateway {
             Arc::clone(clock),
             &Registry::new(),
         );
-        let (fan_out, committed) = (Arc::new(fan_out.unwrap().unwrap()), Arc::clone(&wal));
-        let running = Arc::clone(&fan_out);
+        let (running, committed) = (fan_out.unwrap().unwrap(), Arc::clone(&wal));
         // A kill loses what is staged during a turn.
         let turn = || sleep(Duration::from_millis(15));
         let sync = || sleep(Duration::from_millis(5)).map(Ok);
@@ -200,7 +198,6 @@ impl Gateway {
             board,
             disk,
             host,
-            fan_out,
             tasks,
         };
         gateway.read_destination();
@@ -222,9 +219,8 @@ impl Gateway {
             .set_feed(&destination(), &publisher().id, Some(feed));
     }
 
-    pub(super) async fn stop(&self) {
+    pub(super) fn stop_fan_out(&self) {
         self.tasks[0].abort();
-        self.fan_out.close().await;
     }
 
     pub(super) async fn put_subscriber(&self, uid: &IngestorUid) {

@@ -81,7 +81,7 @@ impl LimitsAndOrder {
 impl Paced for LimitsAndOrder {
     fn pace(&self, asks: Vec<Ask>) -> PaceAnswer {
         let mut answer = PaceAnswer {
-            time: Some(self.clock.now()),
+            time: self.clock.now(),
             ..PaceAnswer::default()
         };
         for Ask {

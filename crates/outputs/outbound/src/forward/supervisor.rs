@@ -400,8 +400,6 @@ fn forward_state(
     letters: &LetterCounts,
     health: QueueHealth,
 ) -> ForwardState {
-    let mut report = LetterReport::default();
-    (report.unhandled, report.last_given_up_at) = (letters.unhandled, letters.last_given_up_at);
     ForwardState {
         name: name.to_owned(),
         queued: tally.requests + tally.replays,
@@ -420,7 +418,10 @@ fn forward_state(
         breaking_event: health.breaking_event,
         behind_since: health.behind_since,
         waiting_since: health.waiting_since,
-        letters: Some(report),
+        letters: LetterReport {
+            unhandled: letters.unhandled,
+            last_given_up_at: letters.last_given_up_at,
+        },
         ..ForwardState::default()
     }
 }

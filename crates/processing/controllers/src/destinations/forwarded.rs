@@ -26,9 +26,8 @@ use api::{
     Destination, DestinationStatus, Ingestor,
     destination::{DestinationReason, MAX_LISTED_SUBSCRIBERS, Subscribers},
     ingestor::{Followed, ForwardStatus},
-    receiver::ReceiverSpec,
 };
-use base::{Bucket, DestinationUid, IngestorUid, Millis};
+use base::{Bucket, DestinationUid, Millis};
 use journal::facts::ForwardState;
 
 /// Shortest time between two looks at the Ingestors. Their counts change every five seconds at most.
@@ -68,20 +67,16 @@ pub(super) async fn run(
             let waiting = pacing
                 .update(&context, &shared.pacer, &destination, &ingestors, &orphans)
                 .await;
-            let letters = orphans.iter().filter_map(|it| it.letters);
-            let orphaned_letters: u64 = letters.map(|it| it.unhandled).sum();
+            let orphaned_letters: u64 = orphans.iter().map(|it| it.letters.unhandled).sum();
             let orphans: Vec<_> = orphans.into_iter().map(orphan_status).collect();
             outages.report(
                 &context,
                 &destination,
                 has_backlog(&name[1], &ingestors, &orphans),
             );
-            let find_outdated =
-                || outdated_gateway_condition(&context, &uid, &destination, &ingestors);
-            let outdated = find_outdated();
-            let is_busy = pacing.is_active() || !orphans.is_empty() || outdated.is_some();
+            let is_busy = pacing.is_active() || !orphans.is_empty();
             let faults = GatewayFaults {
-                urgent: outdated.or(waiting),
+                urgent: waiting,
                 clock_skew: pacing.clock_skew(&context, &shared.pacer),
             };
             let mut status = compute_status(
@@ -102,8 +97,7 @@ pub(super) async fn run(
             shared
                 .metrics
                 .set_behind(&name, behind_since.and_then(parse_time));
-            let has_orphans = || !orphaned_queues(&context, &uid).is_empty();
-            let is_due = || is_busy || has_orphans() || find_outdated().is_some();
+            let is_due = || is_busy || !orphaned_queues(&context, &uid).is_empty();
             if destination.status.as_ref() == Some(&status) {
                 writer.leave_line();
                 wait_for_change(&mut changes, is_due).await;
@@ -190,42 +184,6 @@ fn orphan_status(queue: ForwardState) -> ForwardStatus {
     }
 }
 
-/// Returns `Ready=False` if a gateway that serves one of the Destination's Ingestors ignores a field of its spec.
-fn outdated_gateway_condition(
-    context: &Context,
-    uid: &DestinationUid,
-    destination: &Destination,
-    ingestors: &[Arc<Ingestor>],
-) -> Option<ConditionState> {
-    let ReceiverSpec::Forward(receiver) = destination.spec.receiver()? else {
-        return None;
-    };
-    let mut entries = ingestors.iter().flat_map(|it| &it.spec.output.destinations);
-    let is_ordered = entries.any(|it| it.ordered && it.name == destination.name_any());
-    let ordered = is_ordered.then_some("`ordered` of an Ingestor's entry");
-    let shaping_field = receiver.field_unknown_to_older_gateways().or(ordered);
-    let newer_field = receiver.field_needing_replies_release();
-    shaping_field.or(newer_field)?;
-    let gateways = context.ownership.gateways(Bucket::of(uid));
-    let ignored_field = |ingestor: String| {
-        let ingestor = IngestorUid(ingestor.into());
-        let mut states = gateways.iter().filter_map(|it| it.facts(&ingestor));
-        states.find_map(|state| {
-            let ignored = shaping_field.filter(|_| state.lacks_shaping);
-            ignored.or_else(|| newer_field.filter(|_| state.lacks_replies))
-        })
-    };
-    let mut uids = ingestors.iter().filter_map(|ingestor| ingestor.uid());
-    let field = uids.find_map(ignored_field)?;
-    let message = format!(
-        "a gateway runs a release that ignores {field}: upgrade all gateways, or remove the field"
-    );
-    Some(ConditionState::not_ok(
-        DestinationReason::GatewayOutdated,
-        message,
-    ))
-}
-
 /// Adds up the events that Ingestors have sent, so that the sum doesn't fall when one of them is deleted.
 #[derive(Default)]
 struct SentCount {
@@ -247,7 +205,7 @@ impl SentCount {
     }
 }
 
-/// Returns whether the gateways of all queues have read this generation. Those of older releases don't say.
+/// Returns whether the gateways of all queues have read this generation. One that has read none doesn't count.
 fn rollout<'a>(
     queues: impl Iterator<Item = &'a ForwardStatus>,
     generation: Option<i64>,

@@ -51,7 +51,7 @@ impl Pacing {
         let silent = self
             .paced
             .as_ref()
-            .map(|it| it.lock().silent_gateways(&pacer.gateways(context), now));
+            .map(|it| it.lock().silent_gateways(&Pacer::gateways(context), now));
         let silent = silent.unwrap_or_default();
         let of_gateways = silent.given_up.iter().map(|gateway| {
             format!("waitForGateway has passed, so ordered events no longer wait for {gateway}. If it returns, its events arrive out of order")

@@ -19,10 +19,7 @@ pub(super) use self::destination::PacedDestination;
 use self::{clocks::Clocks, ordered_queue::Gateways};
 use crate::{Context, Gateway};
 use base::{Bucket, DestinationUid, LogId, wait::sleep_until};
-use journal::{
-    outgoing::NotSent,
-    pace::{Ask, MAX_ASKS, PaceAnswer, PaceRequest, Subject},
-};
+use journal::pace::{Ask, MAX_ASKS, PaceRequest, Subject};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -41,8 +38,6 @@ pub(super) struct Pacer {
     started_at: Instant,
     /// By UID. A Destination is paced for as long as its loop keeps it.
     destinations: Mutex<HashMap<DestinationUid, Weak<Mutex<PacedDestination>>>>,
-    /// Gateways that have answered that they lack the call.
-    outdated: Mutex<BTreeSet<LogId>>,
     clocks: Mutex<Clocks>,
 }
 
@@ -51,7 +46,6 @@ impl Pacer {
         Self {
             started_at,
             destinations: Mutex::default(),
-            outdated: Mutex::default(),
             clocks: Mutex::default(),
         }
     }
@@ -77,9 +71,6 @@ impl Pacer {
                 .retain(|_, it| it.strong_count() > 0);
             if !self.destinations.lock().is_empty() {
                 let recent = context.ownership.recent_gateways();
-                self.outdated
-                    .lock()
-                    .retain(|log| recent.iter().any(|it| it.log == *log));
                 let reachable = recent.into_iter().filter_map(|it| it.gateway);
                 let idle = reachable.filter(|it| running.insert(it.log()));
                 passes.extend(idle.map(|gateway| self.pass(context, gateway)));
@@ -93,22 +84,22 @@ impl Pacer {
         }
     }
 
-    pub(super) fn gateways(&self, context: &Context) -> Gateways {
-        let outdated = self.outdated.lock().clone();
+    pub(super) fn gateways(context: &Context) -> Gateways {
         let recent = context.ownership.recent_gateways();
-        let current = recent.iter().filter(|it| !outdated.contains(&it.log));
         let quiet = recent.iter().filter(|it| it.role.forwards_nothing());
         Gateways {
             quiet: quiet.map(|it| it.log).collect(),
-            recent: current.map(|it| (it.log, it.name.to_string())).collect(),
-            outdated,
+            recent: recent
+                .iter()
+                .map(|it| (it.log, it.name.to_string()))
+                .collect(),
         }
     }
 
     /// Says which gateways' clocks differ by so much that ordered events can swap.
     pub(super) fn describe_clock_skew(&self, context: &Context) -> Option<String> {
         let skew = self.clocks.lock().skew(self.uptime(context))?;
-        let names = self.gateways(context).recent;
+        let names = Self::gateways(context).recent;
         Some(format!(
             "the clock of {} is about {} ms behind that of {}, so ordered events that are sent within that time can swap. Delivery goes on: synchronise the clocks of the gateways' nodes",
             names.get(&skew.behind)?,
@@ -142,7 +133,7 @@ impl Pacer {
     async fn ask(&self, context: &Context, gateway: &dyn Gateway, subjects_of: SubjectsOf) -> bool {
         let (log, now) = (gateway.log(), context.now());
         let is_warm = now.instant.saturating_duration_since(self.started_at) >= WARM_UP;
-        let gateways = self.gateways(context);
+        let gateways = Self::gateways(context);
         let destinations: Vec<_> = {
             let all = self.destinations.lock();
             all.iter()
@@ -175,13 +166,12 @@ impl Pacer {
         while let Some(holder) = holder.clone().filter(|_| !asks.is_empty()) {
             let (asks, asked): (_, Vec<_>) = asks.drain(..asks.len().min(MAX_ASKS)).unzip();
             let asked_at = self.uptime(context);
-            let Some(answer) = self.call(gateway, PaceRequest { holder, asks }).await else {
+            let call = gateway.pace(PaceRequest { holder, asks });
+            let Ok(Ok(answer)) = timeout(CALL_TIMEOUT, call).await else {
                 return false;
             };
-            if let Some(time) = answer.time {
-                let call = asked_at..self.uptime(context);
-                self.clocks.lock().record(log, time, call);
-            }
+            let during = asked_at..self.uptime(context);
+            self.clocks.lock().record(log, answer.time, during);
             let mut asked: Vec<_> = asked.iter().filter_map(Weak::upgrade).collect();
             asked.dedup_by(|one, other| Arc::ptr_eq(one, other));
             for destination in asked {
@@ -191,15 +181,5 @@ impl Pacer {
             }
         }
         has_asks
-    }
-
-    async fn call(&self, gateway: &dyn Gateway, request: PaceRequest) -> Option<PaceAnswer> {
-        let answer = timeout(CALL_TIMEOUT, gateway.pace(request)).await.ok()?;
-        if answer.is_ok() {
-            self.outdated.lock().remove(&gateway.log());
-        } else if answer == Err(NotSent::Unsupported) {
-            self.outdated.lock().insert(gateway.log());
-        }
-        answer.ok()
     }
 }

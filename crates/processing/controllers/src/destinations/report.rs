@@ -195,8 +195,7 @@ fn source_error_message(trouble: &SourceError) -> String {
         | SourceError::Full(_)
         | SourceError::NoGateway(_)
         | SourceError::NoMapping(_)
-        | SourceError::RoundFailed(_)
-        | SourceError::OldGateway(_) => {
+        | SourceError::RoundFailed(_) => {
             format!("the API server returns no Observations: {trouble:?}")
         }
     }

@@ -284,10 +284,9 @@ impl DestinationLoop {
         None
     }
 
-    /// Sets `Ready` to false because no gateway can send. Choosing a gateway fails only in the first two ways below.
+    /// Sets `Ready` to false because no gateway can send. Choosing a gateway fails only in the first way below.
     fn report_no_gateway(&mut self, trouble: SourceError) {
         let message = match trouble {
-            SourceError::OldGateway(_) => NotSent::Unsupported.to_string(),
             SourceError::NoGateway(why) => why,
             SourceError::Forbidden(_)
             | SourceError::NoKind
@@ -332,13 +331,12 @@ impl DestinationLoop {
             }
             Err(error) => {
                 let rejection = match &error {
-                    NotSent::Unsupported => BatchError::Unsupported,
                     NotSent::Closing => BatchError::Closing,
                     NotSent::Held { .. } | NotSent::Fenced(_) | NotSent::Unreachable(_) => {
                         BatchError::Unreachable(error.to_string())
                     }
                 };
-                // A closing or outdated gateway is avoided for a while. The returned error is of use only to sources.
+                // A closing gateway is avoided for a while. The returned error is of use only to sources.
                 let selector = &mut self.gateways;
                 drop(selector.on_rejection(now, journal_id, &rejection));
                 let condition = ConditionState::not_ok(

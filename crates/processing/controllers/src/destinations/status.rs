@@ -306,12 +306,9 @@ pub(super) fn write_delay(
         return None;
     }
     let behind = |status: &DestinationStatus| status.source.as_ref()?.behind_since.clone();
-    // An older CRD drops `refused.lastTime`, which must not cause one write after the other.
-    let refused =
-        |status: &DestinationStatus| status.refused.clone().map(|it| (it.count, it.answer));
     let is_urgent = without_error_texts(before) != without_error_texts(after)
         || before.to != after.to
-        || refused(before) != refused(after)
+        || before.refused != after.refused
         || behind(before) != behind(after);
     let has_sent = before.sent != after.sent;
     // A chat doesn't deduplicate messages, so each one is recorded at once, lest the next owner repeat it.

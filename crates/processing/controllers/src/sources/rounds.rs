@@ -127,7 +127,6 @@ impl Rounds {
             | SourceError::Lost(why)
             | SourceError::NoGateway(why)
             | SourceError::NoMapping(why)
-            | SourceError::OldGateway(why)
             | SourceError::RoundFailed(why) => why,
         };
         Some(SourceError::RoundFailed(why))

@@ -113,7 +113,6 @@ impl GatewayJournal {
     }
 
     pub(crate) fn gateway_name(&self) -> Arc<str> {
-        // A gateway of an earlier release doesn't tell its name.
         let name = self.states.gateway();
         name.unwrap_or_else(|| format!("journal-{}", self.id).into())
     }

@@ -10,9 +10,6 @@ use decide::{
 
 use super::TargetNamespace;
 
-/// Reason of an outcome that counts as filtered, and makes no dead letter. The released enum can't gain a variant.
-pub(super) const SKIPPED: &str = "NoRoom";
-
 /// An item to write to an Observation.
 #[derive(Clone, Debug)]
 pub struct PendingItem {
@@ -46,15 +43,7 @@ pub enum ItemOutcome {
     Observed,
     /// The event is a duplicate, or was added to the count of an Observation that existed already.
     Deduplicated,
+    /// A watch's finding has found no room. It counts as filtered, and makes no dead letter.
+    NoRoom,
     Dead(Letter),
-}
-
-impl ItemOutcome {
-    pub(crate) fn skipped(index: u32) -> Self {
-        Self::Dead(Letter {
-            index,
-            reason: SKIPPED.into(),
-            message: String::new(),
-        })
-    }
 }

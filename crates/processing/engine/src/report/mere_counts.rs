@@ -77,7 +77,7 @@ fn differs_in_mere_counts(
     new: &IngestorStatus,
     answering: &[LogId],
 ) -> bool {
-    // Older CRDs have no `journals`, so nothing says whose counts have changed.
+    // Without `journals`, nothing says whose counts have changed.
     if stored.journals.is_empty() {
         return false;
     }

@@ -5,17 +5,14 @@ use kube::ResourceExt as _;
 use super::{StatusInputs, journal_usage::consequence_of_full_share, saturating_i64};
 use api::{condition::Reason, ingestor::DEAD_LETTERS_OVERDUE};
 use controllers::conditions::ConditionState;
-use journal::{
-    facts::{ForwardProblem, ForwardState, IngestorState},
-    totals::unhandled_mapping_letters,
-};
+use journal::facts::{ForwardProblem, ForwardState, IngestorState};
 
-fn unhandled(queue: &ForwardState) -> u64 {
-    queue.letters.map_or(0, |it| it.unhandled)
+const fn unhandled(queue: &ForwardState) -> u64 {
+    queue.letters.unhandled
 }
 
-fn of_mapping(facts: &IngestorState) -> Option<u64> {
-    unhandled_mapping_letters(&facts.journal_usage)
+const fn of_mapping(facts: &IngestorState) -> u64 {
+    facts.journal_usage.unhandled_mapping_letters
 }
 
 /// Returns `status.unhandledDeadLetters`. It falls only if all gateways have reported.
@@ -23,7 +20,7 @@ pub(super) fn count(inputs: &StatusInputs<'_>) -> Option<i64> {
     let reported = inputs.facts.map(|facts| {
         let forwarded = facts.destinations.iter().map(unhandled);
         let forwarded = forwarded.chain([facts.journal_usage.inherited_letters]);
-        saturating_i64(forwarded.fold(of_mapping(facts).unwrap_or(0), u64::saturating_add))
+        saturating_i64(forwarded.fold(of_mapping(facts), u64::saturating_add))
     });
     let stored = inputs.ingestor.status.as_ref();
     let stored = stored.filter(|_| !inputs.whole || reported.is_none());
@@ -37,12 +34,12 @@ pub(super) fn outlasts(queue: &ForwardState, recent: &ForwardProblem) -> bool {
 }
 
 /// Returns the condition for a new dead letter of the mapping, which matters more than the expression error that has
-/// caused it. With a gateway before 0.7.0, only this core's memory tells of it.
+/// caused it. While no gateway reports, only this core's memory tells of it.
 pub(super) fn recent_condition(
     inputs: &StatusInputs<'_>,
     message: String,
 ) -> Option<ConditionState> {
-    match inputs.facts.and_then(of_mapping) {
+    match inputs.facts.map(of_mapping) {
         None => Some(ConditionState::new(
             true,
             Reason::DeadLetters.as_str(),
@@ -59,7 +56,7 @@ pub(super) fn condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let queues = inputs.facts.into_iter().flat_map(|it| &it.destinations);
     let mut names: Vec<&str> = Vec::new();
     let mut last = None;
-    if inputs.facts.and_then(of_mapping) > Some(0) {
+    if inputs.facts.map(of_mapping) > Some(0) {
         names.push("Observations");
         last = inputs.letter.map(|(_, message)| message);
     }
@@ -127,11 +124,12 @@ mod tests {
     use journal::{facts::LetterReport, totals::merge};
 
     fn gateway(unhandled: u64, recent_reason: Option<&str>) -> IngestorState {
-        let mut letters = LetterReport::default();
-        letters.unhandled = unhandled;
         let queue = ForwardState {
             name: "billing".into(),
-            letters: Some(letters),
+            letters: LetterReport {
+                unhandled,
+                last_given_up_at: None,
+            },
             recent_problem: recent_reason.map(|reason| ForwardProblem {
                 reason: reason.to_owned(),
                 message: "the last".to_owned(),

@@ -3,8 +3,8 @@
 use super::{StatusInputs, dead_letters, saturating_i64, to_timestamp};
 use api::destination::DestinationReason;
 use api::ingestor::{
-    DESTINATIONS_IN_STATUS, Forward, ForwardStatus, ForwardTotals,
-    forward_reasons::{DESTINATION_BEHIND, EVENTS_DROPPED, GATEWAY_OUTDATED},
+    DESTINATIONS_IN_STATUS, ForwardStatus, ForwardTotals,
+    forward_reasons::{DESTINATION_BEHIND, EVENTS_DROPPED},
 };
 use controllers::conditions::{ConditionState, response_advice};
 use journal::facts::ForwardState;
@@ -23,7 +23,7 @@ pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
         let stored = stored.iter().find(|entry| entry.name == state.name);
         let stored = stored.cloned().unwrap_or_default();
         let least_backlog = if is_partial { stored.backlog } else { 0 };
-        let given_up_at = state.letters.and_then(|it| it.last_given_up_at);
+        let given_up_at = state.letters.last_given_up_at;
         ForwardStatus {
             name: state.name.clone(),
             queued: saturating_i64(state.queued).max(stored.queued),
@@ -80,26 +80,6 @@ pub(super) fn have_same_reasons(before: &[ForwardStatus], after: &[ForwardStatus
         )
     };
     before.iter().map(brief).eq(after.iter().map(brief))
-}
-
-/// Returns `Ready=False` if a gateway would accept events without forwarding them as the spec says.
-pub(super) fn outdated_gateway_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
-    let (spec, report) = (&inputs.ingestor.spec, inputs.facts?);
-    let (entries, webhook) = (&spec.output.destinations, spec.source.webhook.as_ref()?);
-    let (fault, field) = if report.lacks_forwarding && !entries.is_empty() {
-        ("forwards nothing", "output.destinations")
-    } else if report.lacks_shaping && webhook.response.after.is_some() {
-        ("answers senders at once", "response.after")
-    } else if report.lacks_shaping && entries.iter().any(Forward::drops_oldest) {
-        ("drops no events", "whenFull")
-    } else if report.lacks_replies && webhook.reply.is_some() {
-        ("passes no replies on", "reply")
-    } else {
-        return None;
-    };
-    let message =
-        format!("a gateway runs a release that {fault}: upgrade all gateways, or remove {field}");
-    Some(ConditionState::new(false, GATEWAY_OUTDATED, message))
 }
 
 /// Returns `Degraded=True` if an entry has lately lost events: by `whenFull: DropOldest`, or as dead letters.
@@ -284,64 +264,6 @@ mod tests {
         assert_eq!(
             taken_over.destinations[0].message.as_deref(),
             Some("409 Conflict")
-        );
-    }
-
-    #[test]
-    fn a_gateway_that_ignores_a_field_is_named() {
-        let old = IngestorState {
-            lacks_shaping: true,
-            ..gateway(0, 0, None)
-        };
-        let facts = merge([gateway(1, 0, None), old]);
-        let webhook = json!({ "auth": [{ "none": {} }], "response": { "after": "billing" } });
-        for (spec, field) in [
-            (
-                json!({ "output": { "destinations": [{ "name": "billing" }] } }),
-                None,
-            ),
-            (
-                json!({ "source": { "webhook": webhook } }),
-                Some("response.after"),
-            ),
-            (
-                json!({ "output": { "destinations": [{ "name": "billing", "whenFull": "DropOldest" }] } }),
-                Some("whenFull"),
-            ),
-        ] {
-            let outdated = outdated_gateway_condition(&inputs(&ingestor(&spec), facts.as_ref()));
-            let message = outdated.map(|it| it.message);
-            assert_eq!(message.as_ref().and_then(|it| it.rsplit(' ').next()), field);
-        }
-    }
-
-    #[test]
-    fn a_gateway_that_passes_no_replies_on_is_named() {
-        let old = IngestorState {
-            lacks_replies: true,
-            ..gateway(0, 0, None)
-        };
-        let facts = merge([gateway(1, 0, None), old]);
-        let webhook =
-            json!({ "auth": [{ "none": {} }], "response": { "after": "billing" }, "reply": {} });
-        let ingestor = ingestor(&json!({ "source": { "webhook": webhook } }));
-        let outdated = outdated_gateway_condition(&inputs(&ingestor, facts.as_ref()));
-        assert!(outdated.unwrap().message.ends_with("remove reply"));
-    }
-
-    #[test]
-    fn a_gateway_that_does_not_forward_is_named() {
-        let old = IngestorState {
-            lacks_forwarding: true,
-            destinations: Vec::new(),
-            ..gateway(0, 0, None)
-        };
-        let ready = status(vec![gateway(1, 0, None), old], None, &[])
-            .conditions
-            .remove(1);
-        assert_eq!(
-            (&*ready.status, &*ready.reason),
-            ("False", GATEWAY_OUTDATED)
         );
     }
 }

@@ -8,17 +8,7 @@ use journal::facts::{ForwardProblem, HistoryState};
 /// Returns the merged report of the gateways. `None`: the Ingestor has no history, or they haven't all loaded it.
 fn reported(inputs: &StatusInputs<'_>) -> Option<HistoryState> {
     inputs.ingestor.spec.output.keep_for.as_ref()?;
-    let report = inputs.facts?;
-    let of_old_gateway = || HistoryState {
-        problem: Some(ForwardProblem {
-            reason: OFF.to_owned(),
-            message: "a gateway runs a release that keeps no history: upgrade all gateways".into(),
-        }),
-        ..HistoryState::default()
-    };
-    let is_loaded = report.generation == inputs.ingestor.metadata.generation;
-    let history = report.history.clone();
-    history.or_else(|| is_loaded.then(of_old_gateway))
+    inputs.facts?.history.clone()
 }
 
 /// Returns `status.history`. It stays as it is while a gateway can't be asked.

@@ -258,11 +258,11 @@ impl<'a> Entry<'a> {
     /// Returns the number of dead letters beyond an earlier count. It is 0 if all since that time were cancelled.
     fn dead_letters_since(&self, (count, time): (i64, Option<&str>)) -> i64 {
         let added = self.current.dead_lettered.saturating_sub(count);
-        if self.report.is_none_or(|it| it.letters.is_none()) {
+        if self.report.is_none() {
             return added;
         }
         let last_time = self.current.last_dead_letter_time.as_deref();
-        // A status of an earlier release has no time, and a gateway may report a count one round before or after it.
+        // A stored status may have no time, and a gateway may report a count one round before or after it.
         if last_time > time && (added > 0 || !self.has_lasted(last_time)) {
             return added.max(1);
         }

@@ -49,13 +49,10 @@ pub(crate) fn differing_effects(
     Some(sentences.join(". "))
 }
 
-pub(super) fn with_effects(
-    mut accepted: ConditionState,
-    effects: Option<String>,
-) -> ConditionState {
+pub(super) fn with_effects(mut accepted: ConditionState, effects: Option<&str>) -> ConditionState {
     if let Some(effects) = effects.filter(|_| accepted.reason == Reason::InvalidExpression.as_str())
     {
-        accepted.message = effects;
+        effects.clone_into(&mut accepted.message);
     }
     accepted
 }

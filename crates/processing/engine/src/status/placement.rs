@@ -50,7 +50,7 @@ fn regions_agree(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
 fn failing_over(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     inputs.ingestor.spec.placement.as_ref()?.failover.as_ref()?;
     let Some(report) = &inputs.facts?.placement.failing_over else {
-        let message = "no gateway watches the Destination yet: the endpoint must serve, and gateways need --regions and a release that knows failover";
+        let message = "no gateway watches the Destination yet: the endpoint must serve, and gateways need --regions";
         return Some(condition_unknown(Reason::Pending, message));
     };
     let is_down = report.reason == DESTINATION_DOWN;

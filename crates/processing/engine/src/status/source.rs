@@ -79,13 +79,7 @@ pub(super) fn accepted_condition(inputs: &StatusInputs<'_>) -> ConditionState {
         return pending("no gateway has it yet");
     };
     match &report.refused {
-        // Only an older gateway, which doesn't know this kind of source, rejects the configuration.
-        Some(Refusal::Configuration(_)) => {
-            let message =
-                "a gateway has an older release without support for this source: update it";
-            condition_unknown(Reason::GatewayUnavailable, message)
-        }
-        Some(refused @ Refusal::Expression(_)) => {
+        Some(refused) => {
             let consequence = if report.serving {
                 "; the last valid spec still applies"
             } else {
@@ -169,10 +163,9 @@ pub(super) fn ready_condition(
             Reason::SourceUnavailable,
             format!("the API server doesn't return {resource}: {why}"),
         ),
-        SourceError::Full(why)
-        | SourceError::NoGateway(why)
-        | SourceError::NoMapping(why)
-        | SourceError::OldGateway(why) => (Reason::GatewayUnavailable, why.clone()),
+        SourceError::Full(why) | SourceError::NoGateway(why) | SourceError::NoMapping(why) => {
+            (Reason::GatewayUnavailable, why.clone())
+        }
     };
     condition_false(reason, message)
 }

@@ -8,30 +8,16 @@ use api::{
     condition::{ConditionType, Reason},
     ingestor::{
         Subscription,
-        forward_reasons::GATEWAY_OUTDATED,
         subscription_reasons::{NOT_SHARED, SUBSCRIBER_BEHIND},
     },
 };
 use journal::facts::IngestorState;
-
-/// Returns a condition that isn't true if the Ingestor is a subscriber, and a gateway knows no such source.
-pub(super) fn outdated_gateway_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
-    inputs.ingestor.spec.source.subscription.as_ref()?;
-    let message = "a gateway runs a release that knows no subscriptions, so its events wait at the publisher: upgrade all gateways";
-    let report = inputs.facts?;
-    // A gateway that hasn't seen an edit yet still describes the earlier source.
-    let is_outdated = report.subscription.reason.is_none() && report.generation.is_none();
-    is_outdated.then(|| ConditionState::new(false, GATEWAY_OUTDATED, message))
-}
 
 pub(super) fn ready_condition(
     inputs: &StatusInputs<'_>,
     source: &Subscription,
     report: &IngestorState,
 ) -> ConditionState {
-    if let Some(outdated) = outdated_gateway_condition(inputs) {
-        return outdated;
-    }
     if let Some(refused) = report.refused.as_ref().filter(|_| !report.serving) {
         return condition_false(refusal_reason(refused), refused.to_string());
     }

@@ -45,6 +45,9 @@ pub(super) fn inputs<'a>(
         conflict: None,
         held: None,
         source: None,
+        journals: None,
+        effects: None,
+        change_problem: None,
         letter: None,
         expression: None,
         truncations: None,
@@ -243,11 +246,10 @@ fn ready_names_unusable_secrets_and_values() {
 
 #[test]
 fn degraded_ranks_causes_and_expires() {
-    let (ingestor, mut facts) = (ingestor(&json!({})), serving());
-    // A gateway before 0.7.0 doesn't say what became of its dead letters, so only the core's timer is left.
-    facts.journal_usage.dead_letters = 1;
+    let ingestor = ingestor(&json!({}));
     let reported = (Millis(1_700_000_000_000), "Refused: no".to_owned());
-    let mut inputs = inputs(&ingestor, Some(&facts));
+    // While no gateway says what became of the dead letters, only the core's timer is left.
+    let mut inputs = inputs(&ingestor, None);
     inputs.expression = Some(&reported);
     assert_condition(&inputs, "Degraded=True ExpressionErrors");
     inputs.letter = Some(&reported);

@@ -61,7 +61,7 @@ impl Writer {
         // It must not wait: the sweep spares findings that a waiting report may renew, so room would never come.
         if self.quota.lacks_room_for_findings(namespace) {
             let outcome = if first.is_from_watch() {
-                ItemOutcome::skipped(first.id.index)
+                ItemOutcome::NoRoom
             } else {
                 dead_letter(
                     first,

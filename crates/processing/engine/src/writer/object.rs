@@ -102,7 +102,6 @@ pub(super) fn dry_run_observation(pending: &PendingItem) -> (String, Bytes) {
         severity: Severity::Info,
         event_type: "plain".to_owned(),
         detected_at: epoch_time.clone(),
-        // An older CRD would refuse the field, and the whole Ingestor would wait.
         ended: None,
         resource: Some(Resource {
             api_version: Some("v1".to_owned()),

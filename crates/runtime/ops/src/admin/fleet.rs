@@ -19,7 +19,13 @@ use serde::{Deserialize, Serialize};
 
 use super::token::{self, Token};
 use api::ingestor::{Followers, Missing};
-pub use journal::outgoing::StoredObservations;
+
+/// Number of Observations, and the limit at which some namespaces' events wait.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoredObservations {
+    pub count: u64,
+    pub limit: u64,
+}
 
 /// State of the fleet, as one of its replicas sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -467,7 +467,7 @@ mod tests {
                 "Accepted=False InvalidExpression, Ready=False Other",
                 "Failure InvalidExpression",
             ),
-            ("Ready=False GatewayOutdated", "Failure GatewayOutdated"),
+            ("Ready=False Unheard", "Failure Unheard"),
             (
                 "Degraded=True DestinationBehind",
                 "Failure DestinationBehind",

@@ -64,7 +64,7 @@ impl Pair {
 
 #[tokio::test(start_paused = true)]
 async fn only_an_owner_whose_journal_compresses_gets_a_compressed_body_beside_the_plain_one() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     for compresses in [false, true, false] {
         pair.set_owner_compresses(compresses).await;
         let (sent, received) = pair.hand_over(with_body(text(10_000))).await;
@@ -77,14 +77,14 @@ async fn only_an_owner_whose_journal_compresses_gets_a_compressed_body_beside_th
 /// Release 0.6.0 never asks, and may replace an owner after the body was compressed.
 #[tokio::test(start_paused = true)]
 async fn an_owner_that_does_not_ask_gets_the_plain_body_of_a_compressed_event() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     assert_eq!(pair.store(compressed(text(10_000))).await, "a");
     assert_eq!(pair.received(), [with_body(text(10_000))]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_small_body_and_one_that_gets_a_call_stay_plain() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     pair.set_owner_compresses(true).await;
     let waiting = RingEvent {
         wait_seconds: Some(1),
@@ -100,7 +100,7 @@ async fn a_small_body_and_one_that_gets_a_call_stay_plain() {
 
 #[tokio::test(start_paused = true)]
 async fn a_body_that_is_itself_lz4_arrives_unchanged() {
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     pair.set_owner_compresses(true).await;
     let lz4_of = |plain| CompressedBody::of(&plain).unwrap().lz4().clone();
     let block = lz4_of(text(60_000));
@@ -128,7 +128,7 @@ async fn a_damaged_or_oversized_body_is_refused_before_the_gateway_sees_it() {
         ("no saving", |it| it.plain_length = it.lz4.len() as u32),
         ("no digest", |it| it.plain_digest.clear()),
     ];
-    let pair = Pair::start(true).await;
+    let pair = Pair::start().await;
     let intact = compressed_message(text(10_000));
     let damaged = damages.map(|(name, damage)| {
         let mut message = intact.clone();

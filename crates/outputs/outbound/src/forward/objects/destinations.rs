@@ -21,7 +21,7 @@ use ops::kube::{
     waits::WatchBackoff,
 };
 
-/// Wait after a refused watch. Roles of earlier releases allow only `get` and `list`, and queues then read every 10 s.
+/// Wait after a refused watch. With a role that allows only `get` and `list`, queues read every 10 s.
 const REFUSED_RETRY: Duration = Duration::from_secs(30);
 
 /// A Destination's [`settings_version`].

@@ -13,7 +13,7 @@ use crate::forward::{
 };
 use base::{DestinationUid, IngestorUid, QueueId};
 use delivery::lanes::ORDER_BROKEN;
-use journal::facts::{ForwardProblem, ForwardState};
+use journal::facts::{ForwardProblem, ForwardState, LetterReport};
 
 /// Interval at which a queue that has only dead letters looks whether its Destination exists.
 const READ_EVERY: Duration = Duration::from_secs(30);
@@ -34,12 +34,15 @@ impl Supervisor {
         state: &ForwardState,
     ) -> Option<(DestinationUid, ForwardState)> {
         let orphaned = self.queues.get(id)?.link.policy.lock().orphaned;
-        let letters = state
-            .letters
-            .filter(|_| orphaned == Some(Orphaned::WithoutIngestor));
+        let has_no_ingestor = orphaned == Some(Orphaned::WithoutIngestor);
+        let letters = if has_no_ingestor {
+            state.letters
+        } else {
+            LetterReport::default()
+        };
         let (uid, state) = if let Some(uid) = read_by_task {
             (uid, self.with_order(id, state))
-        } else if letters.is_some() {
+        } else if has_no_ingestor {
             let name = state.name.clone();
             (
                 self.watch_destination(id)?,

@@ -224,7 +224,7 @@ fn listed_gateways(
         journals
             .find(|it| it.log == entry.log)
             .is_none_or(|journal| {
-                // A core of an older release updates only `status.waiting`.
+                // A stored status can be newer in `waiting` than in `journals`, which not every release has written.
                 let is_outdated =
                     journal.unfinished().saturating_add(journal.dead_letters) < entry.events;
                 is_outdated || journal.backlog_for(destination) > 0
@@ -280,7 +280,7 @@ mod tests {
             &PaceAnswer {
                 usages: Vec::new(),
                 marks,
-                time: None,
+                time: Millis(0),
             },
             start + Duration::from_hours(1),
         );
@@ -370,7 +370,7 @@ mod tests {
             &PaceAnswer {
                 usages: Vec::new(),
                 marks,
-                time: None,
+                time: Millis(0),
             },
             now.instant,
         );
@@ -388,7 +388,7 @@ mod tests {
             let answer = PaceAnswer {
                 usages: Vec::new(),
                 marks: vec![(IngestorUid("i/billing".into()), marks)],
-                time: None,
+                time: Millis(0),
             };
             paced.record(LOST, &answer, at(1).instant);
             report_head(&mut paced, OWN, 80_000, at(90));
@@ -444,16 +444,6 @@ mod tests {
     }
 
     #[test]
-    fn nobody_waits_for_a_gateway_of_an_older_release() {
-        let (mut paced, at) =
-            paced(json!([{ "gateway": "old", "log": LOST.to_string(), "events": 3 }]));
-        let mut gateways = recent(&[OWN]);
-        assert_eq!(state(&mut paced, &gateways, at(0)), (false, 0, 0));
-        gateways.outdated.insert(LOST);
-        assert_eq!(state(&mut paced, &gateways, at(1)), (true, 0, 0));
-    }
-
-    #[test]
     fn a_quiet_journal_gives_its_share_up_and_is_still_awaited_for_order() {
         let (mut paced, at) = paced(json!([]));
         paced.dealer = Some(Dealer::new(Limit {
@@ -469,7 +459,7 @@ mod tests {
             let answer = PaceAnswer {
                 usages: vec![(paced.uid.clone(), Usage { share, demand: 50 })],
                 marks: Vec::new(),
-                time: None,
+                time: Millis(0),
             };
             paced.record(gateway, &answer, at(0).instant);
         }

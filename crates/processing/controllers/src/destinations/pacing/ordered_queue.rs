@@ -19,10 +19,8 @@ const MOVING_FOR: Duration = Duration::from_secs(2);
 /// The gateways that a core knows.
 #[derive(Default)]
 pub(in crate::destinations) struct Gateways {
-    /// Names of those that it has reached in the last two minutes, except `outdated` ones.
+    /// Names of those that it has reached in the last two minutes.
     pub(super) recent: BTreeMap<LogId, String>,
-    /// Those of a release without the call. They ignore the fields, so nobody waits for them.
-    pub(super) outdated: BTreeSet<LogId>,
     /// Recent ones that forward nothing now. They get no part of a rate, but may have or get earlier ordered events.
     pub(super) quiet: BTreeSet<LogId>,
 }
@@ -55,11 +53,9 @@ impl OrderedQueue {
         for (log, (name, missing_since)) in &self.listed {
             // The status knows of a silence that began before this owner did, but may be behind a gateway's return.
             let missing_for = missing_since.map_or(Duration::ZERO, |since| now.wall.since(since));
-            if !gateways.outdated.contains(log) {
-                silences
-                    .entry(*log)
-                    .or_insert_with(|| (name.clone(), missing_for));
-            }
+            silences
+                .entry(*log)
+                .or_insert_with(|| (name.clone(), missing_for));
         }
         self.heard_at.retain(|log, _| silences.contains_key(log));
         for (log, (_, silence)) in &mut silences {

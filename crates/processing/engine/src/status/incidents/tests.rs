@@ -60,7 +60,7 @@ impl Shop {
         let message = format!("events became dead letters. {reason}: 422: private");
         self.queue.recent_problem = Some(problem("DeadLetters", &message));
         self.queue.last_letter_reason = Some(reason.to_owned());
-        self.queue.letters.get_or_insert_default().last_given_up_at = Some(self.now);
+        self.queue.letters.last_given_up_at = Some(self.now);
     }
 
     /// Lets ten seconds pass, and creates the due notices. Returns the status that the core would write then.

@@ -2,7 +2,7 @@ use serde_json::json;
 
 use super::*;
 use crate::status::{
-    StatusInputs, compute_fleet_status, merge_current_facts,
+    StatusInputs, compute_status, merge_current_facts,
     tests::{ingestor, inputs},
 };
 use journal::facts::{ForwardProblem, ForwardState};
@@ -89,6 +89,7 @@ fn after(uptime: Duration, stored: &IngestorStatus, gateways: &[Gateway]) -> Ing
                 .filter_map(|it| Some((it.facts.clone()?, it.outage))),
         );
         let inputs = StatusInputs {
+            journals: Some(&journals),
             waiting: &journals.waiting,
             tally: Tally {
                 backlog: journals.backlog(),
@@ -96,7 +97,7 @@ fn after(uptime: Duration, stored: &IngestorStatus, gateways: &[Gateway]) -> Ing
             },
             ..inputs(&ingestor, facts.as_ref())
         };
-        compute_fleet_status(&inputs, Some(&journals), None, None)
+        compute_status(&inputs)
     };
     let status = compute(stored);
     assert_eq!(compute(&status), status);
