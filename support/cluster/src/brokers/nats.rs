@@ -2,7 +2,10 @@
 
 use std::{io, time::Duration};
 
-use async_nats::{ConnectOptions, Error, jetstream};
+use async_nats::{
+    ConnectOptions, Error,
+    jetstream::{self, stream::RawMessageErrorKind},
+};
 use base::testing::provided;
 
 use super::{Broker, Mode, PASSWORD, PATIENCE, Setup, Stored, Topic};
@@ -90,11 +93,22 @@ impl Broker {
         Ok(())
     }
 
+    /// Reads until the stream's leader has no next message. The last sequence in a stream's state is only a lower bound,
+    /// since a member that has just restarted may report its own state before it has caught up.
     pub(super) async fn read_stream(&self, name: &str) -> Result<Vec<Stored>, Error> {
         let stream = self.jetstream().await?.get_stream(name).await?;
         let mut all = Vec::new();
-        for sequence in 1..=stream.cached_info().state.last_sequence {
-            let message = stream.get_raw_message(sequence).await?;
+        let known_end = stream.cached_info().state.last_sequence;
+        for sequence in 1.. {
+            let message = match stream.get_raw_message(sequence).await {
+                Err(error)
+                    if sequence > known_end
+                        && error.kind() == RawMessageErrorKind::NoMessageFound =>
+                {
+                    break;
+                }
+                read => read?,
+            };
             let headers = message.headers.iter();
             let first_values = headers
                 .filter_map(|(name, values)| Some((name.to_string(), values.first()?.to_string())));

@@ -38,6 +38,7 @@ async fn survives_the_loss_of_members(kind: Kind, kills: usize) {
             shop.until_sending().await;
         };
         ledger.under_load(&shop, killing).await;
+        ledger.repeat_unanswered(&shop).await;
         member.restart().await.unwrap();
     }
     let acknowledged = ledger.acknowledged.take();
@@ -53,7 +54,12 @@ async fn survives_the_loss_of_members(kind: Kind, kills: usize) {
             .map_err(|error| error.to_string())
     })
     .await;
-    assert!(event_ids(&stored).is_superset(&acknowledged));
+    let stored = event_ids(&stored);
+    let lost: Vec<_> = acknowledged.difference(&stored).collect();
+    assert!(
+        lost.is_empty(),
+        "of {count} events, these are lost: {lost:?}"
+    );
 }
 
 #[tokio::test]

@@ -17,6 +17,9 @@ pub(super) const NAME: &str = "hooks";
 /// What docs/sizing.md#memory-budgets allows a waiting backlog, in MiB: the journal's cache, and events being forwarded.
 const MAX_GROWTH_MIB: u64 = 96 + 128;
 
+/// Makes an event of the load about as large as a small webhook.
+const LOAD_PADDING: usize = 1_000;
+
 pub(super) fn pick<T>(full: T, short: T) -> T {
     if std::env::var_os("ZEN_BROKERS_FULL").is_some() {
         full
@@ -35,6 +38,10 @@ pub(super) struct Ledger {
 impl Ledger {
     async fn post(&self, shop: &Shop, padding: usize) {
         let n = self.last.replace(self.last.get() + 1);
+        self.post_number(shop, n, padding).await;
+    }
+
+    async fn post_number(&self, shop: &Shop, n: u64, padding: usize) {
         let body = json!({ "customer": n % 7, "padding": "x".repeat(padding) });
         shop.post(NAME, &n.to_string(), &body.to_string()).await;
         self.acknowledged.borrow_mut().insert(n.to_string());
@@ -43,12 +50,22 @@ impl Ledger {
     /// Sends events on eight connections until `until` has ended.
     pub(super) async fn under_load(&self, shop: &Shop, until: impl Future<Output = ()>) {
         let connection = async |_| loop {
-            self.post(shop, 1_000).await;
+            self.post(shop, LOAD_PADDING).await;
             tokio::time::sleep(Duration::from_millis(5)).await;
         };
         tokio::select! {
             _ = join_all((0..8).map(connection)) => {}
             () = until => {}
+        }
+    }
+
+    /// Repeats the requests that the end of a load has cut off. The gateway then has only acknowledged events, so that no
+    /// other counts as sent in the place of one.
+    pub(super) async fn repeat_unanswered(&self, shop: &Shop) {
+        for n in 0..self.last.get() {
+            if !self.acknowledged.borrow().contains(&n.to_string()) {
+                self.post_number(shop, n, LOAD_PADDING).await;
+            }
         }
     }
 }
