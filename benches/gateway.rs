@@ -13,7 +13,7 @@ use api::Ingestor;
 use base::IngestorUid;
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use endpoint::{
-    limits::{Bucket, Quota},
+    limits::{Quota, TokenBucket},
     problem::Kind,
     routes::{self, Endpoint, Route, State, Table},
 };
@@ -51,7 +51,7 @@ fn table(count: usize) -> (Table, Vec<Arc<str>>) {
             ingestor: IngestorUid(format!("11111111-2222-3333-4444-{n:012}").into()),
             endpoint: Arc::clone(&endpoint),
             state: State::Closed(Kind::Closed),
-            bucket: Arc::new(Bucket::new(Quota::new(100, 200))),
+            bucket: Arc::new(TokenBucket::new(Quota::new(100, 200))),
             share_full: Arc::new(AtomicBool::new(false)),
             copies: Arc::default(),
         };

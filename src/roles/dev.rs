@@ -95,8 +95,9 @@ pub async fn run(mut loaded: LoadedConfig, printer: Printer) -> Result<(), Error
     // This validates the gateway's settings, so it comes before anything is started or written.
     let mut options = gateway::Options::from_config(&loaded.config.gateway);
     options.receivers.extend(receiver::loopback_networks());
+    options.allows_loopback_replies = true;
+    options.has_delivery_threads = true;
     let gateway = gateway::PreparedGateway::of(options).await?;
-    let gateway = gateway.allowing_loopback_replies();
     let gateway = gateway.with_history(lifecycle::history_options(&loaded.config));
     let (gateway, store) = stored::prepare(&loaded.config, gateway)?;
     let starting = Box::pin(start(&loaded, gateway, store));
@@ -140,7 +141,6 @@ async fn start(
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let gateway = gateway.in_cluster(config.ring.cluster_name.as_deref());
     let mut ingress = Ingress::start(gateway, journals, api.client.clone(), config, &base).await?;
     let flags = page::ui::cluster_flags(api.only_file(), api.trial_context());
     ingress.cluster_flags = Some(flags);

@@ -88,15 +88,15 @@ async fn serve(
     printer: Printer,
 ) -> Result<(), Error> {
     // This validates the gateway's settings, so it comes before anything is started or written.
-    let options = gateway::Options::from_config(&config.gateway);
+    let options = gateway::Options {
+        own_services: own_services_domain
+            .map(|domain| gateway::OwnServices::new(domain, &config.fleet.namespace)),
+        has_delivery_threads: true,
+        has_default_history_limit: limit_source == LimitSource::Default,
+        ..gateway::Options::from_config(&config.gateway)
+    };
     let gateway = gateway::PreparedGateway::of(options).await?;
-    let mut gateway = gateway.with_history(lifecycle::history_options(&config));
-    if limit_source == LimitSource::Default {
-        gateway = gateway.with_default_history_limit();
-    }
-    if let Some(domain) = own_services_domain {
-        gateway = gateway.allowing_own_services(domain, &config.fleet.namespace);
-    }
+    let gateway = gateway.with_history(lifecycle::history_options(&config));
     let (gateway, store) = stored::prepare(&config, gateway)?;
     let connections = config.gateway.max_connections;
     let starting = Box::pin(start(&config, limit_source, gateway, store));
@@ -128,7 +128,6 @@ async fn start(
     let credentials = ingress::load_credentials(super::peer_files(&config.fleet), &base).await?;
     let regions = regions::open(config, Arc::clone(&credentials), &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let gateway = gateway.in_cluster(config.ring.cluster_name.as_deref());
     let ingress = Ingress::start(gateway, journals, client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
     let ring_routes = ring::join(config, Arc::clone(&credentials), &ingress, &base).await?;

@@ -155,7 +155,7 @@ impl Ingress {
             readiness: &base.readiness,
             tasks: &tasks,
         };
-        let gateway = Gateway::serve(prepared.with_delivery_threads()?, surroundings).await?;
+        let gateway = Gateway::serve(prepared, surroundings).await?;
         tasks.spawn_until_stopped("page health", reading);
         let local = journals.serve_local(&gateway, &tasks)?;
         Ok(Self {

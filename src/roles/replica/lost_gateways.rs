@@ -21,7 +21,7 @@ impl Replica {
         client: Client,
         contacts: Arc<Contacts>,
     ) -> prometheus::Result<()> {
-        let Some(names) = &config.store.gateway_pods else {
+        let Some(names) = &config.fleet.gateway_pods else {
             return Ok(());
         };
         let names = names.split(',').map(str::trim).filter(|it| !it.is_empty());

@@ -28,12 +28,13 @@ use std::{
 use api::{Destination, Ingestor, Observation, annotations::INGESTOR_UID};
 use base::{
     Event, IngestorUid, Letter, Millis,
+    disk::Disk,
     tasks::Tasks,
     testing::clock::ManualClock,
     time::{Clock as _, SystemClock},
 };
 use futures::{FutureExt as _, future::BoxFuture};
-use history::{History, Placement, Removal};
+use history::{History, Removal};
 use http::StatusCode;
 use journal::{
     Journal,
@@ -135,13 +136,16 @@ impl history::IngestorTable for AllKept {
 fn open_history(
     journal: Arc<Wal>,
     data: &Path,
-    placement: Placement,
+    disk: Option<Arc<dyn Disk>>,
     clock: Arc<ManualClock>,
 ) -> Arc<History> {
     let options = history::Options {
         dir: data.join("history"),
         max_bytes: 1 << 28,
         gateway_name: "gateway".to_owned(),
+        disk,
+        removal: Removal::AtOnce,
+        ..history::Options::default()
     };
     let gateway = history::Surroundings {
         queues: journal.forward_queues().unwrap(),
@@ -150,15 +154,7 @@ fn open_history(
         clock,
     };
     let (tasks, registry) = (Tasks::new(), Default::default());
-    History::start_at(
-        placement,
-        options,
-        Removal::AtOnce,
-        gateway,
-        &tasks,
-        &registry,
-    )
-    .unwrap()
+    History::start(options, gateway, &tasks, &registry).unwrap()
 }
 
 /// It runs without `dev`, whose clock would let the events expire a month after the release.
@@ -174,7 +170,7 @@ async fn a_history_without_attempts_opens_whole_and_no_outcome_is_guessed() {
     )
     .unwrap();
     let queues = journal.forward_queues().unwrap();
-    let history = open_history(journal, dir.path(), Placement::default(), clock);
+    let history = open_history(journal, dir.path(), None, clock);
     let mut request = SearchRequest::default();
     request.selection.ingestor = "holdout/forwarded".to_owned();
     let outcomes = async || {
@@ -251,7 +247,7 @@ async fn open_history_with_attempts(archive: &str, now: Millis) {
         (journal.stats().backlog, journal.stats().letters),
         (50 + 30, 3)
     );
-    let history = open_history(journal, dir.path(), Placement::default(), clock);
+    let history = open_history(journal, dir.path(), None, clock);
     let deliveries = deliveries(&history, "holdout/forwarded").await;
     assert_eq!(
         Vec::from_iter(deliveries.iter().map(|it| it.outcome)),
@@ -414,9 +410,7 @@ impl Gateway {
         let (disk, journal_clock) = (held.journal_disk, clock.clone());
         let opening = move || Wal::open_disk(disk, Options::default(), journal_clock);
         let journal = tokio::task::spawn_blocking(opening).await.unwrap().unwrap();
-        let mut placement = Placement::default();
-        placement.disk = Some(held.history_disk);
-        let history = open_history(journal.clone(), dir, placement, clock);
+        let history = open_history(journal.clone(), dir, Some(held.history_disk), clock);
         assert_eq!(keeper.status().journals[0].format, Some(3));
         Self {
             recorded,
@@ -629,7 +623,7 @@ async fn the_journal_and_the_history_of_0_7_0_open_whole() {
     let journal = Wal::open(&folder, Options::default(), clock.clone()).unwrap();
     assert_waiting_events_are_whole(&journal).await;
     assert_dead_letters_are_whole(&journal).await;
-    let history = open_history(journal, dir.path(), Placement::default(), clock);
+    let history = open_history(journal, dir.path(), None, clock);
     assert_history_is_whole(&history).await;
 }
 

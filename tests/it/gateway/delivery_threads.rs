@@ -45,6 +45,7 @@ async fn a_backlog_is_delivered_while_senders_take_all_of_their_threads() {
     let mut options = loopback();
     options.fetch.resolver = Arc::new(fetch::SystemResolver);
     options.receivers = vec!["127.0.0.1/32".parse().unwrap()];
+    options.has_delivery_threads = true;
     let (disk, clock) = (Arc::new(SimDisk::new(1)), world.clock.clone());
     let journal = Wal::open_on(disk, wal::Options::default(), clock.clone(), 1).unwrap();
     let (readiness, tasks) = (Readiness::new(), Tasks::new());
@@ -57,7 +58,7 @@ async fn a_backlog_is_delivered_while_senders_take_all_of_their_threads() {
         tasks: &tasks,
     };
     let prepared = PreparedGateway::of(options).await.unwrap();
-    let serving = Gateway::serve(prepared.with_delivery_threads().unwrap(), surroundings);
+    let serving = Gateway::serve(prepared, surroundings);
     let gateway = serving.await.unwrap();
     until("the gateway is ready", || {
         readiness.failing_checks().is_empty()

@@ -69,6 +69,7 @@ impl TwoJournals {
                 dir: history_dir.path().to_owned(),
                 max_bytes: 0,
                 gateway_name: "gateway-0".to_owned(),
+                ..history::Options::default()
             },
             history_disk: Arc::new(SimDisk::new(4)),
             has_lease: Condition::default(),

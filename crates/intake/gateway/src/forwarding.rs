@@ -46,8 +46,8 @@ pub(super) fn start(
         tasks: process.tasks.clone(),
         fetch: shared.options.fetch.clone(),
         allowed_networks: shared.options.receivers.clone(),
-        allows_loopback_replies: shared.allows_loopback_replies,
-        own_services: shared.own_services.clone(),
+        allows_loopback_replies: shared.options.allows_loopback_replies,
+        own_services: shared.options.own_services.clone(),
         allowed_brokers: shared.options.allowed_brokers.clone(),
         drill_sink: shared.drill_sink,
         pools: journal.pools.forwarding.clone(),
@@ -91,17 +91,13 @@ pub(super) fn note_change(objects: &ObjectCache, input: &Input) {
 /// Starts to move the copies for the history into its files. `None`: the gateway has no folder for them.
 pub(super) fn start_history(
     journal: &OpenJournal,
-    options: Option<(history::Options, history::Placement)>,
+    options: Option<history::Options>,
     shared: &Shared,
     process: &Surroundings<'_>,
 ) -> Result<Option<Arc<History>>, Error> {
-    let (Some((options, mut placement)), Some(queues)) =
-        (options, process.journal.forward_queues())
-    else {
+    let (Some(options), Some(queues)) = (options, process.journal.forward_queues()) else {
         return Ok(None);
     };
-    placement.limit = journal.pools.history.clone();
-    placement.has_default_limit = shared.has_default_history_limit;
     let gateway = history::Surroundings {
         journal: Arc::clone(&process.journal),
         queues,
@@ -113,49 +109,17 @@ pub(super) fn start_history(
     } else {
         history::Removal::AtOnce
     };
-    Ok(Some(History::start_at(
-        placement,
-        options,
+    let options = history::Options {
         removal,
-        gateway,
-        process.tasks,
-        process.registry,
-    )?))
+        limit: journal.pools.history.clone(),
+        has_default_limit: shared.options.has_default_history_limit,
+        ..options
+    };
+    let history = History::start(options, gateway, process.tasks, process.registry)?;
+    Ok(Some(history))
 }
 
 impl PreparedGateway {
-    /// Makes the gateway deliver on threads of its own, and not on the runtime that serves its senders.
-    ///
-    /// # Errors
-    /// The threads can't be started.
-    pub fn with_delivery_threads(mut self) -> Result<Self, Error> {
-        self.forwarding
-            .start_queue_threads()
-            .map_err(Error::Thread)?;
-        Ok(self)
-    }
-
-    /// Lets senders get the replies of services on this machine, in each Namespace without `zen.io/reply-from`.
-    #[must_use]
-    pub const fn allowing_loopback_replies(mut self) -> Self {
-        self.allows_loopback_replies = true;
-        self
-    }
-
-    /// Lets each namespace but the fleet's deliver to its own Services.
-    #[must_use]
-    pub fn allowing_own_services(mut self, cluster_domain: &str, fleet_namespace: &str) -> Self {
-        self.own_services = Some(outbound::OwnServices::new(cluster_domain, fleet_namespace));
-        self
-    }
-
-    /// Says that nobody chose the history's limit, so that it shrinks no history.
-    #[must_use]
-    pub const fn with_default_history_limit(mut self) -> Self {
-        self.has_default_history_limit = true;
-        self
-    }
-
     /// Gives the gateway a folder for the history of Ingestors with `output.keepFor`.
     #[must_use]
     pub fn with_history(self, options: history::Options) -> Self {

@@ -36,7 +36,7 @@ impl Handle {
         shared: &Arc<Shared>,
         (address, url): (SocketAddr, String),
         listener_ended: watch::Receiver<bool>,
-        history: Option<(history::Options, history::Placement)>,
+        history: Option<history::Options>,
         process: &Surroundings<'_>,
     ) -> Result<Self, Error> {
         let (options, tasks) = (&shared.options, process.tasks);
@@ -52,7 +52,7 @@ impl Handle {
         placement_watch::start(shared, process)?;
         let allowed = outbound::AllowedReceivers {
             networks: options.receivers.clone(),
-            own_services: shared.own_services.clone(),
+            own_services: options.own_services.clone(),
         };
         Ok(Self {
             address,
@@ -69,7 +69,7 @@ impl Handle {
                 (allowed, local.last_refusals()),
                 (
                     Arc::clone(&shared.intake.regions.own_name),
-                    shared.intake.regions.cluster_name.clone(),
+                    options.cluster_name.clone(),
                 ),
             ),
             local,

@@ -69,9 +69,6 @@ pub(super) struct Shared {
     /// Address of the listener for the sink of drills.
     pub(super) drill_sink: Option<core::net::SocketAddr>,
     pub(super) keeps_history: bool,
-    pub(super) has_default_history_limit: bool,
-    pub(super) allows_loopback_replies: bool,
-    pub(super) own_services: Option<outbound::OwnServices>,
     pub(super) intake: Arc<Intake>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) metrics: Metrics,

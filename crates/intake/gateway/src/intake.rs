@@ -86,8 +86,6 @@ pub(crate) struct IntakeLimits {
 #[derive(Clone, Debug)]
 pub(crate) struct KnownRegions {
     pub(crate) own_name: Arc<str>,
-    /// The name that messages to people give this cluster. Regions that hold copies of an event share one.
-    pub(crate) cluster_name: Option<Arc<str>>,
     pub(crate) others: Option<Arc<Regions>>,
 }
 

@@ -138,7 +138,7 @@ impl JournalHandle {
     /// Starts the tasks that take a journal's copies to Destinations and to the history. `process` has that journal.
     pub(crate) fn start(
         journal: Arc<OpenJournal>,
-        history: Option<(history::Options, history::Placement)>,
+        history: Option<history::Options>,
         has_lease: Condition,
         shared: &Shared,
         process: &Surroundings<'_>,
@@ -288,14 +288,17 @@ impl Handle {
             is_writable: stored.is_writable,
             ..OpenJournal::new(&process, pools, shared.options.recent_bytes)
         });
-        let mut placement = history::Placement::default();
-        placement.disk = Some(stored.history_disk);
-        placement.search_turns = journal.pools.stored_search_turns.clone();
-        if stored.is_adopted {
-            // Its files are in the store, which limits their cache.
-            placement.exempt_for = Duration::MAX;
-        }
-        let history = Some((stored.history, placement));
+        let history = Some(history::Options {
+            disk: Some(stored.history_disk),
+            search_turns: journal.pools.stored_search_turns.clone(),
+            // An adopted journal's files are in the store, which limits their cache.
+            exempt_for: if stored.is_adopted {
+                Duration::MAX
+            } else {
+                Duration::ZERO
+            },
+            ..stored.history
+        });
         let open = Arc::clone(&journal);
         let handle = JournalHandle::start(open, history, stored.has_lease, shared, &process)?;
         handle.choice.add(Arc::clone(&journal));

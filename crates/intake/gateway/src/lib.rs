@@ -74,6 +74,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use handle::Handle;
 pub use options::{Limits, Options, TlsFiles};
+pub use outbound::OwnServices;
 
 use self::{
     access::WatchHealth,
@@ -167,9 +168,6 @@ pub struct PreparedGateway {
     regions: KnownRegions,
     history: Option<history::Options>,
     is_draining: bool,
-    allows_loopback_replies: bool,
-    has_default_history_limit: bool,
-    own_services: Option<outbound::OwnServices>,
     choice: Arc<JournalChoice>,
     forwarding: outbound::forward::Pools,
 }
@@ -190,14 +188,10 @@ impl PreparedGateway {
             certificates,
             regions: KnownRegions {
                 own_name: Arc::from(config::Fleet::default().region),
-                cluster_name: None,
                 others: None,
             },
             history: None,
             is_draining: false,
-            allows_loopback_replies: false,
-            has_default_history_limit: false,
-            own_services: None,
             choice: Arc::default(),
             forwarding: outbound::forward::Pools::default(),
         })
@@ -209,16 +203,8 @@ impl PreparedGateway {
         let regions = KnownRegions {
             own_name: Arc::from(region),
             others: regions,
-            ..self.regions
         };
         Self { regions, ..self }
-    }
-
-    /// Sets the name that begins the titles of messages to people, and the keys of incidents.
-    #[must_use]
-    pub fn in_cluster(mut self, name: Option<&str>) -> Self {
-        self.regions.cluster_name = name.map(Arc::from);
-        self
     }
 
     /// Makes the gateway start already drained: it accepts no events, and only reports Ingestors' states to cores.
@@ -305,9 +291,6 @@ impl PreparedGateway {
             listed_backlog: listed_backlog::ListedBacklog::new(process.journal.log()),
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),
-            allows_loopback_replies: self.allows_loopback_replies,
-            has_default_history_limit: self.has_default_history_limit,
-            own_services: self.own_services,
             keeps_history: self.history.is_some_and(|history| history.max_bytes > 0),
             options: self.options,
         })
@@ -328,13 +311,19 @@ impl Gateway {
     /// low-priority thread for often refused connections) and the client that sends to Destinations (`outbound`).
     ///
     /// # Errors
-    /// The socket can't be bound, or the metrics can't be registered.
+    /// The socket can't be bound, a thread can't be started, or the metrics can't be registered.
     pub async fn serve(
-        prepared: PreparedGateway,
+        mut prepared: PreparedGateway,
         process: Surroundings<'_>,
     ) -> Result<Handle, Error> {
         let (clock, tasks) = (&process.clock, process.tasks);
         let (certificates, history) = (prepared.certificates.clone(), prepared.history.clone());
+        if prepared.options.has_delivery_threads {
+            prepared
+                .forwarding
+                .start_queue_threads()
+                .map_err(Error::Thread)?;
+        }
         let (sink_socket, sink_address) = listen(drill_sink::ADDRESS).await?;
         let metrics = Metrics::register(process.registry)?;
         let shared = prepared.into_shared(&process, metrics, Some(sink_address));
@@ -346,7 +335,6 @@ impl Gateway {
             SlowLane::start(Arc::clone(clock), slow_connections).map_err(Error::Thread)?;
         let url = shared.options.public_url.clone();
         let url = url.unwrap_or_else(|| local_url(address, certificates.is_some()));
-        let history = history.map(|options| (options, history::Placement::default()));
         let ended = channel::Sender::new(false);
         let handle = Handle::start(
             &shared,

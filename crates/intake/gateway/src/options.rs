@@ -12,6 +12,7 @@ use config::bounds;
 use endpoint::limits::Quota;
 
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "independent settings")]
 pub struct Options {
     /// Address on which the gateway listens for senders. Port 0 picks a free one.
     pub listen: SocketAddr,
@@ -29,6 +30,14 @@ pub struct Options {
     pub fetch: fetch::Options,
     /// Private networks to which Destinations may send Observations. Plain HTTP is allowed there, too.
     pub receivers: Vec<IpNet>,
+    /// Lets each namespace but the fleet's deliver to its own Services.
+    pub own_services: Option<outbound::OwnServices>,
+    /// True if senders get the replies of services on this machine, in each Namespace without `zen.io/reply-from`.
+    pub allows_loopback_replies: bool,
+    /// True if the gateway delivers on threads of its own, and not on the runtime that serves its senders.
+    pub has_delivery_threads: bool,
+    /// Name that begins the titles of messages to people, and the keys of incidents.
+    pub cluster_name: Option<Arc<str>>,
     /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.
     pub allowed_brokers: Vec<String>,
     /// Origins of the APIs at which Ingestors may register hooks, such as `https://api.github.com`.
@@ -37,6 +46,8 @@ pub struct Options {
     pub secrets_by_name: bool,
     /// True if a history stays until it expires, although its Ingestor or `keepFor` is gone.
     pub keep_removed_history: bool,
+    /// True if nobody chose the history's limit, so that it shrinks no history.
+    pub has_default_history_limit: bool,
     /// Time between two checks of a registered hook.
     pub hook_interval: Duration,
     /// Namespaces whose Ingestors are served. Empty: all.
@@ -225,10 +236,15 @@ impl Options {
                 ..fetch::Options::default()
             },
             receivers: Vec::new(),
+            own_services: None,
+            allows_loopback_replies: false,
+            has_delivery_threads: false,
+            cluster_name: None,
             allowed_brokers: Vec::new(),
             hook_hosts: Vec::new(),
             secrets_by_name: false,
             keep_removed_history: true,
+            has_default_history_limit: false,
             hook_interval: config::Gateway::default().hook_interval,
             namespaces: Vec::new(),
             limits: Limits::default(),
@@ -255,10 +271,15 @@ impl Options {
                 resolver: resolver(gateway),
             },
             receivers: gateway.receiver_networks.clone(),
+            own_services: None,
+            allows_loopback_replies: false,
+            has_delivery_threads: false,
+            cluster_name: gateway.cluster_name.as_deref().map(Arc::from),
             allowed_brokers: gateway.allowed_brokers.0.clone(),
             hook_hosts: gateway.hook_hosts.0.clone(),
             secrets_by_name: gateway.secrets_by_name,
             keep_removed_history: gateway.keep_removed_history,
+            has_default_history_limit: false,
             hook_interval: gateway.hook_interval,
             namespaces: Vec::new(),
             limits: Limits::from_config(gateway),

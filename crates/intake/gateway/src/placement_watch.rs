@@ -159,9 +159,10 @@ impl PlacementWatch {
             let drifted_before = std::mem::take(&mut drifted);
             let mut reports = HashMap::new();
             for manifest in manifests {
-                let mut report = PlacementReport::default();
-                report.regions_agree = self.judge_manifest(&manifest, &mut drifted);
-                report.failing_over = self.judge_destination(&manifest.route);
+                let report = PlacementReport {
+                    regions_agree: self.judge_manifest(&manifest, &mut drifted),
+                    failing_over: self.judge_destination(&manifest.route),
+                };
                 self.log_failover(&manifest.route, &report);
                 reports.insert(manifest.route.ingestor.clone(), report);
             }

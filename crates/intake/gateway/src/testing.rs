@@ -30,9 +30,10 @@ impl SocketlessGateway {
         history_disk: Arc<dyn Disk>,
         process: &Surroundings<'_>,
     ) -> Result<Self, Error> {
-        let mut placement = history::Placement::default();
-        placement.disk = Some(history_disk);
-        let history = prepared.history.clone().map(|options| (options, placement));
+        let history = prepared.history.clone().map(|options| history::Options {
+            disk: Some(history_disk),
+            ..options
+        });
         let shared = prepared.into_shared(process, Metrics::register(process.registry)?, None);
         let listener_ended = watch::Sender::new(false);
         let url = format!("http://{address}");

@@ -33,6 +33,7 @@ pub fn history_options(config: &Config) -> history::Options {
         dir: config.history_dir(),
         max_bytes: config.journal.history_bytes.0,
         gateway_name: local_journal_name(config),
+        ..history::Options::default()
     }
 }
 

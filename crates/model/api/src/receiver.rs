@@ -3,7 +3,7 @@
 use crate::{
     DestinationSpec,
     destination::{Chat, Http, Kafka, Nats, PagerDuty, Receiver, Subscribers},
-    ingestor::Auth,
+    ingestor::{Auth, HmacAuth},
 };
 
 /// The field of a Destination's spec that is set.

@@ -46,7 +46,7 @@ pub use self::{
 };
 pub use decide::forward::owed::RECEIVER_NAME;
 
-use self::{roster::RosterFile, snapshot::Snapshot, worker::Worker};
+use self::{roster::RosterFile, worker::Worker};
 use base::{LogId, Millis, QueueId, planted, pool::FairPool, time::Clock};
 use journal::{
     fan_out::{Cursors, FanOutLog, VolumeReservation},

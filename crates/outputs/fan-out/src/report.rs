@@ -167,12 +167,13 @@ impl<'a> Reporter<'a> {
                 Some(team) if takes_events(team) => Reason::AsExpected.as_str(),
                 Some(_) => Reason::Pending.as_str(),
             };
-            let mut report = SubscriptionReport::default();
-            report.reason = Some(reason.to_owned());
             // A team that may not be admitted must not learn that events exist.
             let admitted = team.filter(|it| it.saved.namespace_uid.is_some() && !it.saved.is_gone);
-            report.problem =
-                admitted.and_then(|it| problem_of_team(it, arrears.get(name), is_stopped, now));
+            let report = SubscriptionReport {
+                reason: Some(reason.to_owned()),
+                problem: admitted
+                    .and_then(|it| problem_of_team(it, arrears.get(name), is_stopped, now)),
+            };
             (subscriber.uid.clone(), report)
         });
         host.report(&self.destination, reports.collect());

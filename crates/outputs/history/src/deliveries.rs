@@ -210,7 +210,7 @@ impl History {
             Arc::clone(&self.attempts),
             Arc::clone(&self.store),
         );
-        let turn = self.search_turns.wait().await;
+        let turn = self.options.search_turns.wait().await;
         let reading = base::blocking::run(move || {
             let _turn = turn;
             // A line stays in the buffer until it is in its file.

@@ -66,7 +66,7 @@ impl History {
             complete_since: to_timestamp(self.gateway.clock.now()),
             ..Progress::default()
         };
-        let turn = self.search_turns.wait().await;
+        let turn = self.options.search_turns.wait().await;
         let filtering = base::blocking::run(move || {
             let _turn = turn;
             events.retain(|it| {

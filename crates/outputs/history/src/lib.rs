@@ -83,19 +83,14 @@ use ops::{kube::sessions::Scope, queue_requests::QueueRequests};
 /// Why a gateway keeps nothing, in statuses and in answers to commands.
 pub const OFF_MESSAGE: &str = "the gateway keeps no history: set the chart's gateway.historyBytes, or the flag --history-bytes";
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Options {
     pub dir: PathBuf,
     /// Maximum size of all files. With 0 nothing is kept, and what an earlier run has kept is deleted.
     pub max_bytes: u64,
     /// Name of the gateway's Pod, or of this machine.
     pub gateway_name: String,
-}
-
-/// Says where a history is kept among the other histories of its gateway.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Placement {
+    pub removal: Removal,
     /// Takes the place of [`Options::dir`].
     pub disk: Option<Arc<dyn Disk>>,
     /// Shares [`Options::max_bytes`] with the other histories.
@@ -137,7 +132,6 @@ pub struct History {
     /// The history of the journal into which this one's waiting events move.
     moves_to: Mutex<Weak<Self>>,
     recorder: RecorderState,
-    search_turns: SearchTurns,
     metrics: Metrics,
 }
 
@@ -161,44 +155,15 @@ impl History {
         tasks: &Tasks,
         registry: &Registry,
     ) -> prometheus::Result<Arc<Self>> {
-        Self::start_with(options, Removal::AtOnce, gateway, tasks, registry)
-    }
-
-    /// Starts as [`History::start`] does, with a rule for removed histories.
-    pub fn start_with(
-        options: Options,
-        removal: Removal,
-        gateway: Surroundings,
-        tasks: &Tasks,
-        registry: &Registry,
-    ) -> prometheus::Result<Arc<Self>> {
-        Self::start_at(
-            Placement::default(),
-            options,
-            removal,
-            gateway,
-            tasks,
-            registry,
-        )
-    }
-
-    /// Starts as [`History::start_with`] does, as one of several histories of a gateway.
-    pub fn start_at(
-        placement: Placement,
-        options: Options,
-        removal: Removal,
-        gateway: Surroundings,
-        tasks: &Tasks,
-        registry: &Registry,
-    ) -> prometheus::Result<Arc<Self>> {
         let member = shared_limit::Member {
-            limit: placement.limit,
+            limit: options.limit.clone(),
             log: gateway.journal.log(),
-            counts_from: gateway.clock.instant().checked_add(placement.exempt_for),
+            counts_from: gateway.clock.instant().checked_add(options.exempt_for),
         };
         let (dir, is_off) = (options.dir.clone(), options.max_bytes == 0);
+        let disk = options.disk.clone();
         let open_dir = move || -> io::Result<Arc<dyn Disk>> {
-            if let Some(disk) = &placement.disk {
+            if let Some(disk) = &disk {
                 return Ok(Arc::clone(disk));
             }
             if is_off && !dir.exists() {
@@ -211,10 +176,14 @@ impl History {
             Ok(Arc::new(opened?))
         };
         let mut store = Store::new(Box::new(open_dir), gateway.journal.log(), options.max_bytes);
-        if placement.has_default_limit {
+        if options.has_default_limit {
             store.keep_found_size();
         }
-        let store = store.with_removal(if is_off { Removal::AtOnce } else { removal });
+        let store = store.with_removal(if is_off {
+            Removal::AtOnce
+        } else {
+            options.removal
+        });
         let history = Arc::new(Self {
             options,
             gateway,
@@ -223,7 +192,6 @@ impl History {
             queue_requests: Arc::default(),
             moves_to: Mutex::default(),
             recorder: RecorderState::default(),
-            search_turns: placement.search_turns,
             metrics: Metrics::register(registry)?,
         });
         let recording = Arc::clone(&history).record(member);

@@ -45,7 +45,7 @@ impl History {
             records.push(self.own_record(kept, own_record(kept), detail).await);
         }
         let tally = self.gateway.journal.tally(uid);
-        let turn = self.search_turns.wait().await;
+        let turn = self.options.search_turns.wait().await;
         let deciding = base::blocking::run(move || {
             let _turn = turn;
             let may_count = spec.dedup.strategy != Strategy::Event;

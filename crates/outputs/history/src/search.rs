@@ -210,7 +210,7 @@ impl History {
         };
         let outcome = selection.outcome.filter(|_| !filter.is_for_erasure);
         let candidates = self.candidates(&uid, outcome, destination).await;
-        let mut turn = self.search_turns.wait().await;
+        let mut turn = self.options.search_turns.wait().await;
         let store = Arc::clone(&self.store);
         // The thread keeps the turn, since it runs on if the caller goes away.
         let searching = base::blocking::run(move || {

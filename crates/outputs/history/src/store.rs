@@ -95,10 +95,10 @@ pub(crate) struct Store {
 }
 
 /// Time at which the files of an Ingestor are deleted once it, or its `keepFor`, is removed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Removal {
     AtOnce,
+    #[default]
     WhenExpired,
 }
 

@@ -112,7 +112,7 @@ impl<'a> Undelivered<'a> {
         }
         let gateway = self.history.options.gateway_name.clone();
         let (with_payloads, clock) = (request.payloads, Arc::clone(&self.history.gateway.clock));
-        let turn = self.history.search_turns.wait().await;
+        let turn = self.history.options.search_turns.wait().await;
         // An expression may parse megabytes.
         let filtering = base::blocking::run(move || {
             let _turn = turn;

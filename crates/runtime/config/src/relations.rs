@@ -109,7 +109,7 @@ fn check_fleet(config: &Config, problems: &mut Problems) {
             "must be a DNS name: lower-case letters, digits, `-` and `.`, 63 characters at most";
         problems.require(is_valid, name, message);
     }
-    let cluster = config.ring.cluster_name.as_deref();
+    let cluster = config.gateway.cluster_name.as_deref();
     let message = "must begin with a letter or digit, and have only those, `-`, `_` and `.`, 100 characters at most";
     problems.require(cluster.is_none_or(is_cluster_name), "cluster-name", message);
     let pod = fleet.pod_name.as_deref();

@@ -211,6 +211,9 @@ settings! {
         "keep-removed-history" GATEWAY SWITCH => keep_removed_history: bool = true,
         /// URL of the gateway for senders, without /hooks; default: its own address
         "public-url" GATEWAY "URL" => public_url: Option<String> = None,
+        /// Name that begins each title in Slack, Teams and PagerDuty, and each key of an incident. Without it, default
+        /// keys begin with a hash of the UID of kube-system
+        "cluster-name" GATEWAY "NAME" => cluster_name: Option<String> = None,
         /// Networks of proxies whose X-Forwarded-For is trusted, separated by commas
         "trusted-proxies" GATEWAY "CIDRS" => trusted_proxies: Vec<IpNet> = Vec::new(),
         /// Header with the client's certificate. Every trusted proxy must set or remove it
@@ -345,7 +348,6 @@ settings! {
 
     /// Settings of the purge, which removes delivered payloads from the journal's files.
     #[derive(Clone, Debug)]
-    #[non_exhaustive]
     pub struct Purge in purge {
         /// Time after its last delivery within which a payload leaves the journal's files; at least 10s, or 10m with a
         /// store
@@ -354,7 +356,6 @@ settings! {
 
     /// Settings of the object storage in which journals outlive their gateways.
     #[derive(Clone, Debug)]
-    #[non_exhaustive]
     pub struct Store in store {
         /// Bucket and prefix for the journals, as s3://BUCKET/PREFIX, gs://… or az://…; one prefix per fleet.
         /// Credentials come from the usual variables
@@ -378,14 +379,10 @@ settings! {
         /// Store of another cluster, from which `zen-fabric recover NAME` can move events. The URL may have parameters,
         /// such as region, endpoint and account. Repeat the flag, or separate entries by commas
         "external-store" GATEWAY "NAME=URL" => external: Option<String> = None,
-        /// All names that the gateways' Pods can have. The leader then marks a lost gateway's Pod as not ready
-        "mark-lost-gateways" REPLICA "POD,…" => gateway_pods: Option<String> = None,
     }
 
-    /// Settings of the ring, which gives each delivery one gateway that stores it. The cluster's name is here too, since
-    /// the released [`Gateway`] can't gain a field.
+    /// Settings of the ring, which gives each delivery one gateway that stores it.
     #[derive(Clone, Debug)]
-    #[non_exhaustive]
     pub struct Ring in ring {
         /// Ring addresses of all gateways, or a headless Service, which is resolved every 2 s. A repeated delivery is
         /// then recognised at any gateway. The variable `ZEN_RING` sets it too
@@ -394,9 +391,6 @@ settings! {
         "ring-port" SERVED "PORT" => port: u16 = 8088,
         /// Number of gateways of the ring that store the events of one endpoint; 0 means all
         "ring-gateways-per-endpoint" SERVED "NUMBER" => gateways_per_endpoint: usize = 0,
-        /// Name that begins each title in Slack, Teams and PagerDuty, and each key of an incident. Without it, default
-        /// keys begin with a hash of the UID of kube-system
-        "cluster-name" GATEWAY "NAME" => cluster_name: Option<String> = None,
     }
 
     /// Settings of the fleet (all gateways and cores of one installation), and of this process within it.
@@ -424,6 +418,8 @@ settings! {
         "peer-address" REPLICA "HOST:PORT" => peer_address: Option<String> = None,
         /// Journal addresses of the gateways, or a headless Service, which is resolved every 2 s
         "gateways" REPLICA "HOST:PORT,…" => gateways: Option<String> = None,
+        /// All names that the gateways' Pods can have. The leader then marks a lost gateway's Pod as not ready
+        "mark-lost-gateways" REPLICA "POD,…" => gateway_pods: Option<String> = None,
         /// Address of the port for cores
         "journal-bind" SERVED "ADDRESS" => journal_bind: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST),
         /// Port on which cores read the journal; 0 picks a free one

@@ -41,8 +41,8 @@ fn null_reply(ingestor: &Value) -> Option<Complaint> {
 }
 
 fn late_for_slack(webhook: &Webhook) -> Option<Complaint> {
-    let text = webhook.response.timeout?;
-    let seconds = match duration::parse(&text) {
+    let text = webhook.response.timeout.as_deref()?;
+    let seconds = match duration::parse(text) {
         Ok(whole) => whole.as_secs(),
         Err(_) if let Some(millis) = text.strip_suffix("ms") => millis.parse::<u64>().ok()? / 1_000,
         Err(_) => text.split_once('.')?.0.parse().ok()?,
@@ -59,7 +59,10 @@ fn destination_fault(
     ingestor: &Value,
     documents: &[Document],
 ) -> Option<Complaint> {
-    let name = webhook.reply.as_ref().and(webhook.response.after)?;
+    let name = webhook
+        .reply
+        .as_ref()
+        .and(webhook.response.after.as_ref())?;
     let namespace = ingestor.pointer("/metadata/namespace");
     let destination = documents.iter().map(|it| &it.object).find(|it| {
         kind(it) == "Destination"

@@ -329,7 +329,7 @@ fn awaited_destination(
         .unwrap_or(DEFAULT_RESPONSE_TIMEOUT);
     let timeout = duration::parse(text).or_else(|error| parse_millis(text).ok_or(error));
     let timeout = timeout.map_err(|error| invalid_field("response.timeout", &error))?;
-    Ok(response.after.map(|name| (name.to_string(), timeout)))
+    Ok(response.after.clone().map(|name| (name, timeout)))
 }
 
 /// Reads a wait that isn't in whole seconds: `2500ms` or `2.5s`.

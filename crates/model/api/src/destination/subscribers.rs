@@ -117,7 +117,7 @@ impl Subscribers {
             Some(
                 "is a subscriber's, which can't share its events again: subscribe to the first Destination instead",
             )
-        } else if after.is_some_and(|it| **it == *entry.name) {
+        } else if after.is_some_and(|it| *it == entry.name) {
             Some(
                 "is named by response.after, so one team that is behind would fail every sender: remove response.after",
             )

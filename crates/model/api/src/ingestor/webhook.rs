@@ -1,6 +1,5 @@
 //! Settings of an Ingestor's HTTP endpoint, except for those that verify requests.
 
-use arrayvec::ArrayString;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -308,7 +307,7 @@ impl Default for Idempotency {
 }
 
 /// Answer of an endpoint for an accepted event.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = [rule(
     "!has(self.timeout) || has(self.after)",
@@ -320,17 +319,16 @@ pub struct ResponseSpec {
     pub status: u16,
     /// Name of an entry of `output.destinations`. The sender gets a 2xx only once that Destination has accepted the event, and otherwise 503. Default: once the gateway has stored it.
     #[serde(skip_serializing_if = "Option::is_none")]
-    #[schemars(with = "Option<String>", length(min = 1, max = SUBDOMAIN), regex(pattern = DNS_SUBDOMAIN))]
-    pub after: Option<ArrayString<SUBDOMAIN>>,
+    #[schemars(length(min = 1, max = SUBDOMAIN), regex(pattern = DNS_SUBDOMAIN))]
+    pub after: Option<String>,
     /// Longest wait for the Destination in `after`, 1s to 10s, such as 2.5s or 2500ms. Default: 2s.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(
-        with = "Option<String>",
         length(min = 2, max = duration::MAX_LENGTH),
         regex(pattern = WAIT_PATTERN),
         extend("x-kubernetes-validations" = [duration::bounds_rule("1s", "10s")])
     )]
-    pub timeout: Option<ArrayString<{ duration::MAX_LENGTH }>>,
+    pub timeout: Option<String>,
     /// Whether answers have no body, not even refusals. Xero demands this.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub empty_body: bool,

@@ -303,7 +303,7 @@ impl Undelivered<'_> {
                     .wait_for_large_turn(&place.ingestor)
                     .await;
             }
-            let turn = history.search_turns.wait().await;
+            let turn = history.options.search_turns.wait().await;
             let (erasure, next) = (Arc::clone(&erasure), serde_json::to_string(&place));
             let erasing = history.with_store(move |store| {
                 // A search would take a file that has become shorter for a damaged one.
