@@ -21,8 +21,6 @@ pub(crate) struct Remark {
 
 impl Remark {
     pub(crate) fn by(mut self, action: Action, user: &str) -> Self {
-        // Release 0.4.0 shows this text, and would otherwise call the line a cancellation.
-        self.line.error = Some(format!("{} by {user}", action.name()));
         self.line.resent = action == Action::Resent;
         self.line.by = Some(user.to_owned());
         self
