@@ -11,8 +11,8 @@ use std::{hint::black_box, time::Duration};
 
 use api::DecisionSpec;
 use base::{
-    Event, IngestorUid, Key, KeyHash, LogId, Millis, Origin, PayloadDigest, Position, Record,
-    RecordId, SpecDigest,
+    Event, IngestorUid, Key, KeyHash, LogId, Millis, Origin, PackedHeaders, PayloadDigest,
+    Position, Record, RecordId, SpecDigest,
 };
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};
@@ -92,14 +92,12 @@ fn record() -> Record {
             accepted_at: Millis(1_795_428_000_000),
             origin: Origin::Request,
             traceparent: None,
-            headers: [
+            headers: PackedHeaders::new(&[
                 ("content-type", "application/json"),
                 ("user-agent", "GitHub-Hookshot/044aadd"),
                 ("x-github-delivery", "72d3162e-cc78-11e3-81ab-4c9367dc0958"),
                 ("x-github-event", "push"),
-            ]
-            .map(|(name, value)| (name.into(), value.into()))
-            .into(),
+            ]),
             query: "".into(),
             body: Bytes::from(push()),
         },

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{base::ProcessContext, ingress::Ingress, stored::MountedStore};
 use config::Config;
-use journal::{Journal as _, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use ops::{
     admin::gateway::{Gateway, Status},
     ready::Readiness,

@@ -14,13 +14,14 @@ use super::{
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use config::{Bytes, Config};
 use gateway::{Gateway, Surroundings, final_marks::FinalMarks, journals::JournalChoice};
-use journal::{Journal as _, Local, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use lifecycle::{Environment, OpenError, ServedJournal, ThreadOpener};
 use ops::{admin::token::Token, shutdown::Draining};
 use remote::server::{
     Served,
     journals::{Check, Journals},
 };
+use reports::Local;
 
 /// Names of the conditions that the gateway and its journal must meet before this process reports that it is ready.
 pub(super) const READINESS_CHECKS: [&str; 3] = [gateway::JOURNAL, gateway::ACCESS, gateway::GATE];
@@ -226,7 +227,7 @@ impl Ingress {
     /// Returns the in-process handle through which cores use the local journal. Unlike a stored one, it has no next
     /// holder that could go on answering them, so it leaves final marks.
     pub(super) fn local_source(&self) -> Local {
-        let paced = self.gateway.paced().map(|it| self.final_marks.wrap(it));
+        let paced = self.final_marks.wrap(self.gateway.paced());
         self.local_routes.source(self).pacing(paced)
     }
 

@@ -9,10 +9,11 @@ use super::{
     map::BucketOwners,
 };
 use base::time::Clock;
-use journal::{Local, wal::Wal};
+use journal::wal::Wal;
 use lifecycle::ServedJournal;
 use ops::admin::{self, journals::StoreSource, token};
 use remote::server::Served;
+use reports::Local;
 
 pub(super) struct JournalRoutes {
     journal: Arc<ServedJournal>,

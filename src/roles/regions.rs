@@ -16,7 +16,7 @@ use super::{
     listen,
 };
 use config::Config;
-use journal::Journal as _;
+use journal::port::Log as _;
 use ops::admin;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
 use region::{Dependencies, OutageTracker, RegionState, Regions};

@@ -23,7 +23,7 @@ use super::{
 };
 use base::{disk::write_private, tasks::Tasks};
 use config::Config;
-use journal::{Journal as _, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use ops::{
     admin::{
         gateway::{Gateway, Status},

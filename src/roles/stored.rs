@@ -13,7 +13,7 @@ use super::{
 };
 use config::Config;
 use gateway::{PreparedGateway, journals::JournalChoice};
-use journal::{Journal as _, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use lifecycle::{Mounts, Ports, PreparedStore, ServedJournal, StoreFailure, StoredJournals};
 use ops::{
     admin::journals::{JournalRouters, StoreSource},

@@ -16,10 +16,11 @@ use http::{Request, StatusCode};
 use http_body_util::Full;
 use hyper_util::{client::legacy::Client as Http, rt::TokioExecutor};
 use journal::{
-    Journal as _, Local,
+    port::Log as _,
     wal::{self, Wal},
 };
 use ops::{kube::client, metrics, ready::Readiness};
+use reports::Local;
 use serde_json::json;
 use tempfile::TempDir;
 use verify::sign;

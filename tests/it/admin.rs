@@ -5,12 +5,13 @@ use std::{net::SocketAddr, sync::Arc};
 
 use axum::{body::Body, extract::ConnectInfo, http::Request};
 use base::{
-    Event, IngestorUid, LetterId, Millis, Origin, PayloadDigest, RecordId, SpecDigest,
-    tasks::Tasks, time::SystemClock,
+    Event, IngestorUid, LetterId, Millis, Origin, PackedHeaders, PayloadDigest, RecordId,
+    SpecDigest, tasks::Tasks, time::SystemClock,
 };
 use http::StatusCode;
 use journal::{
-    Journal, Subscription,
+    Subscription,
+    port::{Endpoints as _, Log as _},
     wal::{self, Wal},
 };
 use ops::{
@@ -23,6 +24,7 @@ use ops::{
     metrics::{self, journal::JournalMetrics},
     ready::Readiness,
 };
+use reports::testing::{FakeFacts, serving};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
@@ -33,7 +35,7 @@ use crate::{
     command::{Output, zen_fabric},
     common::{
         PATIENCE, assert_contains,
-        journal::{FakeFacts, accepted, dead_letter, event, fetch_all, serving, subscribe_all},
+        journal::{accepted, dead_letter, event, fetch_all, subscribe_all},
         web::Sender,
     },
 };
@@ -120,11 +122,11 @@ impl AdminPort {
             event_id: event_id.into(),
             payload: PayloadDigest([0xab; 32]),
             accepted_at: Millis(1_700_000_000_000),
-            headers: vec![("x-github-event".into(), "push".into())],
+            headers: PackedHeaders::new(&[("x-github-event", "push")]),
             query: "a=b".into(),
             ..event(&uid(), self.put_spec("low").await, r#"{"n":1}"#)
         };
-        accepted(self.journal.append(event).await)
+        accepted(self.journal.append(&event.into(), None).await)
     }
 
     /// Accepts the event `delivery-1`, and ends it as a dead letter. Also returns the core that did that.

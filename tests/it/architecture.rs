@@ -129,7 +129,7 @@ const PURE: &[&str] = &[
     "crates/outputs/history/src/without_payloads.rs",
     "crates/outputs/hooks/",
     "crates/storage/journal/src/changes.rs",
-    "crates/storage/journal/src/totals.rs",
+    "crates/runtime/reports/src/totals.rs",
     "crates/storage/journal/src/wal/cache.rs",
     "crates/storage/journal/src/wal/entry.rs",
     "crates/storage/journal/src/wal/entry/",

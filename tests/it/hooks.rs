@@ -15,8 +15,8 @@ use std::{
 use ::hooks::{Credentials, Wanted};
 use api::ingestor::HookProvider::{self, Gitea, Github, Gitlab};
 use base::{IngestorUid, LogId, Millis, tasks::Tasks, testing::clock::RuntimeClock, time::Clock};
-use journal::facts::HookReport;
 use outbound::hooks::{Job, Registrar, Reports, Surroundings, Transport};
+use reports::facts::HookReport;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use verify::SecretBytes;

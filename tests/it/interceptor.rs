@@ -9,10 +9,16 @@ use std::{
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, Millis, Position, SpecDigest};
 use futures::{FutureExt as _, future::BoxFuture};
 use journal::{
-    Claim, EventOutcome, Fenced, FetchLimit, Fetched, Source, SpecText, Subscription,
-    SubscriptionError, Tally,
+    Claim, EventOutcome, Fenced, FetchLimit, Fetched, SpecText, Subscription, SubscriptionError,
+    Tally,
     batch::{Batch, BatchCounts, BatchError},
+    port::Intake,
+};
+use reports::{
+    Deliveries, IngestorStates, News, NewsCursor, Queues, Source,
     facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest},
+    pace::{PaceAnswer, PaceRequest},
 };
 use tokio::sync::watch;
 
@@ -78,10 +84,11 @@ pub(crate) fn intercept(source: Arc<dyn Source>, interceptor: impl Interceptor) 
     })
 }
 
-impl Source for InterceptedSource {
+impl Queues for InterceptedSource {
     fn log(&self) -> LogId {
         self.source.log()
     }
+
     fn open(
         &self,
         holder: Holder,
@@ -97,37 +104,72 @@ impl Source for InterceptedSource {
         }
         .boxed()
     }
-    fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
-        self.source.tallies()
-    }
-    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
-        self.source.facts(ingestor)
-    }
-    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)> {
-        self.source.all_facts()
-    }
-    fn changes(&self) -> watch::Receiver<u64> {
-        self.source.changes()
-    }
-    fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
-        self.source.spec_in_force(ingestor)
-    }
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
-        async move {
-            let passed = self.interceptor.pass(Call::Append).await;
-            passed.map_err(|error| BatchError::Unreachable(error.to_string()))?;
-            self.source.append(batch).await
-        }
-        .boxed()
-    }
+
     fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>> {
         self.source.highest_epoch()
     }
+
+    fn is_local(&self) -> bool {
+        self.interceptor.gateway().is_none() && self.source.is_local()
+    }
+}
+
+impl IngestorStates for InterceptedSource {
     fn gateway(&self) -> Option<Arc<str>> {
         self.interceptor.gateway()
     }
-    fn is_local(&self) -> bool {
-        self.interceptor.gateway().is_none() && self.source.is_local()
+
+    fn is_connected(&self) -> bool {
+        self.source.is_connected()
+    }
+
+    fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
+        self.source.tallies()
+    }
+
+    fn tally(&self, ingestor: &IngestorUid) -> Tally {
+        self.source.tally(ingestor)
+    }
+
+    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
+        self.source.facts(ingestor)
+    }
+
+    fn all_facts(&self) -> Vec<(IngestorUid, IngestorState)> {
+        self.source.all_facts()
+    }
+
+    fn news(&self, cursor: NewsCursor) -> News {
+        self.source.news(cursor)
+    }
+
+    fn changes(&self) -> watch::Receiver<u64> {
+        self.source.changes()
+    }
+
+    fn spec_in_force(&self, ingestor: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
+        self.source.spec_in_force(ingestor)
+    }
+}
+
+impl Intake for InterceptedSource {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
+        async move {
+            let passed = self.interceptor.pass(Call::Append).await;
+            passed.map_err(|error| BatchError::Unreachable(error.to_string()))?;
+            self.source.append_all(batch).await
+        }
+        .boxed()
+    }
+}
+
+impl Deliveries for InterceptedSource {
+    fn send(&self, request: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
+        self.source.send(request)
+    }
+
+    fn pace(&self, request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
+        self.source.pace(request)
     }
 }
 
@@ -173,6 +215,14 @@ impl Subscription for InterceptedSubscription {
             Ok(fetched)
         }
         .boxed()
+    }
+    fn fetch_metered(
+        &self,
+        ingestor: &IngestorUid,
+        after: Option<Position>,
+        limit: FetchLimit,
+    ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>> {
+        self.fetch(ingestor, after, limit)
     }
     fn spec(
         &self,

@@ -27,7 +27,7 @@ use std::{
 
 use api::{Destination, Ingestor, Observation, annotations::INGESTOR_UID};
 use base::{
-    Event, IngestorUid, Letter, Millis,
+    Event, Group, IngestorUid, Letter, Millis,
     disk::Disk,
     tasks::Tasks,
     testing::clock::ManualClock,
@@ -37,12 +37,13 @@ use futures::{FutureExt as _, future::BoxFuture};
 use history::{History, Removal};
 use http::StatusCode;
 use journal::{
-    Journal,
-    facts::{FactSource, HistoryState, IngestorState},
+    changes::{ChangeSet, Cursor},
+    port::{Letters as _, Log as _},
     wal::{Options, Wal},
 };
 use kube::{Api, ResourceExt as _};
 use ops::admin::history::{Delivery, Outcome, SearchRequest};
+use reports::facts::{FactSource, HistoryState, IngestorState};
 use serde_json::{Value, json};
 use store::{
     HeldJournal, Keeper, RunningJournal,
@@ -120,6 +121,14 @@ impl FactSource for AllKept {
         Vec::new()
     }
 
+    fn why_incomplete(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>) {
+        (cursor, ChangeSet::All)
+    }
+
     fn changes(&self) -> watch::Receiver<u64> {
         watch::channel(0).1
     }
@@ -148,7 +157,7 @@ fn open_history(
         ..history::Options::default()
     };
     let gateway = history::Surroundings {
-        queues: journal.forward_queues().unwrap(),
+        queues: journal.forward_queues(),
         journal,
         ingestors: Arc::new(AllKept),
         clock,
@@ -169,7 +178,7 @@ async fn a_history_without_attempts_opens_whole_and_no_outcome_is_guessed() {
         clock.clone(),
     )
     .unwrap();
-    let queues = journal.forward_queues().unwrap();
+    let queues = journal.forward_queues();
     let history = open_history(journal, dir.path(), None, clock);
     let mut request = SearchRequest::default();
     request.selection.ingestor = "holdout/forwarded".to_owned();
@@ -440,11 +449,9 @@ impl Gateway {
             spec,
             ..copy.clone()
         };
-        let appending = self
-            .journal
-            .clone()
-            .append_filtered_group(std::slice::from_ref(&copy), &event);
-        accepted(appending.await);
+        let mut group = Group::new(vec![copy.clone()], event);
+        group.is_filtered = true;
+        accepted(self.journal.append(&group, None).await);
         self.journal.close().await;
         self.restorer.is_killed.store(true, Relaxed);
 
@@ -521,13 +528,13 @@ fn bodies_of(events: &[Event]) -> Vec<String> {
 
 /// Returns the events of all queues.
 async fn waiting_in(journal: &Wal) -> Vec<Event> {
-    let queues = journal.forward_queues().unwrap();
+    let queues = journal.forward_queues();
     let mut events = Vec::new();
     for (queue, _) in queues.tallies() {
         let mut after = None;
         while let Some(copy) = queues.oldest_after(&queue, after) {
             let event = queues.read(&queue, &[copy.position]).await.unwrap().pop();
-            events.push(event.flatten().unwrap());
+            events.push(event.flatten().unwrap().event);
             after = Some(copy.position);
         }
     }

@@ -11,7 +11,6 @@ use std::{
 use base::IngestorUid;
 use embedded::faults::{Fault, Verb};
 use futures::{FutureExt as _, StreamExt as _, future::join_all};
-use journal::Journal as _;
 use kube::{
     ResourceExt as _,
     api::{WatchEvent, WatchParams},
@@ -28,6 +27,7 @@ use super::{
     specs::{counting, dropping_all},
 };
 use crate::common::{api::uid_of, assert_matches};
+use journal::port::Endpoints as _;
 
 /// Creates an Ingestor with an event that is filtered out, behind more events of one name than are read at once.
 async fn filtered_behind_one_name(rig: &Rig) -> IngestorUid {

@@ -7,7 +7,10 @@ use api::annotations;
 use base::{IngestorUid, Millis};
 use embedded::faults::{Fault, Verb};
 use engine::start::Handle;
-use journal::{Journal as _, Tally};
+use journal::{
+    Tally,
+    port::{Endpoints as _, Log as _},
+};
 use kube::ResourceExt as _;
 use proptest::{prelude::*, sample::select};
 use serde_json::{Value, json};
@@ -168,7 +171,7 @@ impl Run {
         // outcome, so it doesn't follow that clock.
         self.accepted_at.0 += 250;
         let event = event(self.accepted_at, &self.uid, digest, &id, &body(input));
-        accepted(self.rig.journal.append(event).await);
+        accepted(self.rig.journal.append(&event.into(), None).await);
     }
 
     async fn disturb(&mut self, what: &Disturbance) {

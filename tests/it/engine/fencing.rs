@@ -7,7 +7,6 @@ use api::{Ingestor, IngestorStatus, Owner, annotations};
 use base::{Bucket, Epoch, IngestorUid, SpecDigest};
 use embedded::faults::{Fault, RequestMatcher, Verb};
 use futures::{StreamExt as _, future::join_all};
-use journal::Journal as _;
 use k8s_openapi::api::events::v1::Event;
 use kube::{
     ResourceExt as _,
@@ -21,6 +20,7 @@ use super::{
     rig::{Rig, local, written_status},
 };
 use crate::common::{api::ApiExt as _, journal::assert_tally_adds_up};
+use journal::port::Endpoints as _;
 
 fn replica(rig: &mut Rig, name: &str) -> Replica {
     let replica = Replica::new(rig, name);

@@ -4,7 +4,8 @@ use std::{fmt, future::ready, sync::Arc};
 
 use base::{Holder, IngestorUid, Position};
 use futures::{FutureExt as _, future::BoxFuture};
-use journal::{Fetched, Source, SubscriptionError, wal::Wal};
+use journal::{Fetched, SubscriptionError, wal::Wal};
+use reports::Source;
 
 use super::rig::local;
 use crate::interceptor::{Call, Interceptor, intercept};

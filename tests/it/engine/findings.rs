@@ -5,9 +5,12 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use api::Observation;
 use embedded::faults::{Fault, RequestMatcher, Verb};
 use engine::start::Handle;
-use journal::Local;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::ResourceExt as _;
+use reports::{
+    Local,
+    testing::{FakeFacts, serving},
+};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -15,10 +18,7 @@ use super::{
     rig::{Rig, ends, observations, within},
     specs::{dropping_all, expiring},
 };
-use crate::common::{
-    api::{ApiExt as _, uid_of},
-    journal::{FakeFacts, serving},
-};
+use crate::common::api::{ApiExt as _, uid_of};
 
 /// Stands for a day. As in the samples, a finding stays for two.
 pub(super) const DAY: Duration = Duration::from_mins(2);

@@ -6,7 +6,11 @@ use api::Ingestor;
 use base::{Bucket, Event, IngestorUid, time::Clock as _};
 use engine::start::Handle;
 use futures::future::join_all;
-use journal::{Journal as _, Tally, wal::Wal};
+use journal::{
+    Tally,
+    port::{Endpoints as _, Log as _},
+    wal::Wal,
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -81,7 +85,7 @@ impl Gateways {
     }
 
     pub(super) async fn accept(&self, gateway: usize, event: Event) {
-        accepted(self.journals[gateway].append(event).await);
+        accepted(self.journals[gateway].append(&event.into(), None).await);
     }
 
     /// Lets a gateway accept `count` events at once. Their ids begin with `id`.

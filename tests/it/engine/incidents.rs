@@ -3,9 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use base::time::Clock as _;
-use journal::{
-    Journal, Local,
+use journal::Journal;
+use reports::{
+    Local,
     facts::{ForwardProblem, ForwardState, IngestorState},
+    testing::{FakeFacts, serving},
 };
 use resources::status::{Target, abandon};
 use serde_json::{Value, json};
@@ -15,10 +17,7 @@ use super::{
     gateways::Gateways,
     link::{Link, State, UP},
 };
-use crate::common::{
-    api::ApiExt as _,
-    journal::{FakeFacts, serving},
-};
+use crate::common::api::ApiExt as _;
 
 const OPENED: &str = "local/team/github/billing begins";
 const ENDED: &str = "local/team/github/billing ends";

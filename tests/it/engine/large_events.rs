@@ -5,13 +5,13 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 
-use journal::Journal as _;
 use serde_json::{Value, json};
 
 use super::{
     fetch_hooks::tapped,
     rig::{Rig, ends},
 };
+use journal::port::Endpoints as _;
 
 /// Returns an event whose 20 items take 38 MiB, so that two such events exceed a namespace's share.
 fn large_event() -> Value {

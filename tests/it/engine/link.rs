@@ -6,7 +6,8 @@ use std::{
 };
 
 use futures::{FutureExt as _, TryFutureExt as _, future::BoxFuture};
-use journal::{Source, SubscriptionError};
+use journal::SubscriptionError;
+use reports::Source;
 use tokio::{sync::watch, time::sleep};
 
 use crate::interceptor::{Call, Interceptor, intercept};

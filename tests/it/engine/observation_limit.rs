@@ -5,7 +5,6 @@ use std::{collections::BTreeSet, time::Duration};
 
 use api::{DecisionSpec, Ingestor, Observation};
 use engine::start::Handle;
-use journal::Journal as _;
 use kube::{Api, ResourceExt as _};
 use resources::observation_limit::DecisionLease;
 use serde_json::{Value, json};
@@ -16,6 +15,7 @@ use crate::common::{
     api::{ApiExt as _, ingestor_manifest, uid_of},
     create, namespace,
 };
+use journal::port::Log as _;
 
 async fn stored(rig: &Rig) -> Vec<Observation> {
     let api: Api<Observation> = Api::all(rig.client.clone());

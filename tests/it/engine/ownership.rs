@@ -6,7 +6,6 @@ use base::{BUCKETS, Bucket, Epoch};
 use embedded::faults::{Fault, Verb};
 use engine::start::Notice;
 use futures::future::join;
-use journal::Journal as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -17,6 +16,7 @@ use super::{
     rig::{Rig, observations, within},
     specs::{counting, expiring, paced},
 };
+use journal::port::Log as _;
 
 /// Starts three gateways, and a replica that owns nothing.
 async fn owning_nothing(spec: Value) -> (Gateways, Replica) {

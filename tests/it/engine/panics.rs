@@ -9,11 +9,12 @@ use std::{
 };
 
 use base::IngestorUid;
-use journal::{Journal as _, Source};
+use reports::Source;
 use serde_json::json;
 
 use super::{fetch_hooks::tapped, rig::Rig};
 use crate::common::api::uid_of;
+use journal::port::Endpoints as _;
 
 /// Returns a journal that panics at the first `times` fetches for `victim`, and the number of panics still to come.
 fn panicking(rig: &Rig, victim: &IngestorUid, times: u32) -> (Arc<dyn Source>, Arc<AtomicU32>) {

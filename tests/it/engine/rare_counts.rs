@@ -6,12 +6,12 @@ use api::Ingestor;
 use embedded::faults::Fault;
 use engine::start::Handle;
 use futures::future::join_all;
-use journal::Journal as _;
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::{gateways::Gateways, link::State, rig::Rig, specs::dropping_all};
 use crate::common::api::{ApiExt as _, uid_of};
+use journal::port::Endpoints as _;
 
 /// Time in which a status shows what doesn't wait for tokens.
 const SOON: Duration = Duration::from_secs(12);

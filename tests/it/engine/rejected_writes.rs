@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use embedded::faults::{Fault, Verb};
-use journal::Journal as _;
 use kube::ResourceExt as _;
 use serde_json::json;
 use tokio::time::sleep;
@@ -14,6 +13,7 @@ use super::{
     specs::counting,
 };
 use crate::common::assert_contains;
+use journal::port::{Endpoints as _, Letters as _};
 
 #[tokio::test(start_paused = true)]
 async fn general_refusal_holds_ingestor() {

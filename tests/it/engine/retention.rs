@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 use api::{Observation, annotations};
 use base::{Millis, testing::clock::RuntimeClock, time::Clock as _};
 use embedded::faults::{Fault, Verb};
-use journal::Journal as _;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -14,6 +13,7 @@ use super::{
     rig::{Rig, observations},
     specs::expiring,
 };
+use journal::port::Endpoints as _;
 
 /// Lets Observations expire after a minute, and counts equal events within three minutes as one.
 fn expiring_in_windows() -> Value {

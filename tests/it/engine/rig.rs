@@ -13,7 +13,7 @@ use std::{
 
 use api::{DecisionSpec, Ingestor, IngestorStatus, Observation};
 use base::{
-    Event, IngestorUid, Millis, SpecDigest,
+    Event, IngestorUid, Millis, PackedHeaders, SpecDigest,
     tasks::Tasks,
     testing::{
         clock::RuntimeClock,
@@ -29,13 +29,15 @@ use embedded::{
 use engine::start::{Engine, Handle, Options, Ports};
 use futures::future::join_all;
 use journal::{
-    Journal, Local, Source, Tally,
+    Journal, Tally,
+    port::{Endpoints as _, Log as _},
     wal::{self, Wal},
 };
 use k8s_openapi::{api::core::v1::Namespace, apimachinery::pkg::apis::meta::v1::Condition};
 use kube::{Api, Client, ResourceExt as _};
 use ops::ready::Readiness;
 use prometheus::Registry;
+use reports::{Local, Source, testing::FakeFacts};
 use resources::observation_limit::DecisionLease;
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -45,7 +47,7 @@ use crate::common::{
     self,
     api::{ApiExt as _, Namespaced, ingestor_manifest, uid_of},
     create, install,
-    journal::{FakeFacts, accepted},
+    journal::accepted,
 };
 
 /// Maximum time that a test waits for a condition. It can be an hour, since time is simulated.
@@ -309,7 +311,7 @@ impl Rig {
 
     pub(super) async fn append(&self, uid: &IngestorUid, spec: SpecDigest, id: &str, body: &Value) {
         let event = event(self.clock.now(), uid, spec, id, body);
-        accepted(self.journal.append(event).await);
+        accepted(self.journal.append(&event.into(), None).await);
     }
 
     /// Appends an event whose body says that it is a push.
@@ -435,7 +437,7 @@ pub(super) fn event(
     Event {
         event_id: event_id.into(),
         accepted_at,
-        headers: vec![("content-type".into(), "application/json".into())],
+        headers: PackedHeaders::new(&[("content-type", "application/json")]),
         ..common::journal::event(uid, spec, body.to_string())
     }
 }

@@ -5,7 +5,6 @@ use std::time::Duration;
 use api::IngestorStatus;
 use embedded::faults::Fault;
 use futures::future::join_all;
-use journal::Journal as _;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -14,6 +13,7 @@ use super::{
     specs::{dropping_all, paced},
 };
 use crate::common::api::{ApiExt as _, uid_of};
+use journal::port::{Endpoints as _, Letters as _, Log as _};
 
 #[tokio::test(start_paused = true)]
 async fn paused_ingestor_waits_alone() {

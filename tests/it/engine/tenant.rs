@@ -2,10 +2,10 @@
 
 use base::IngestorUid;
 use embedded::faults::{Fault, RequestMatcher, Verb};
-use journal::Journal as _;
 use serde_json::json;
 
 use super::rig::{Rig, observations};
+use journal::port::Letters as _;
 
 fn namespaces(verb: Verb) -> RequestMatcher {
     RequestMatcher::verb(verb).resource("namespaces")

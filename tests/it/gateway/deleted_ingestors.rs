@@ -10,7 +10,7 @@ use base::{
 };
 use gateway::Options;
 use journal::{
-    Journal,
+    port::Log as _,
     wal::{self, Wal},
 };
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

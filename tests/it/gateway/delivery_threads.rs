@@ -9,7 +9,7 @@ use api::Destination;
 use base::{tasks::Tasks, testing::disk::SimDisk};
 use gateway::{Gateway, PreparedGateway, Surroundings};
 use journal::{
-    Journal as _,
+    port::Endpoints as _,
     wal::{self, Wal},
 };
 use ops::ready::Readiness;

@@ -1,6 +1,6 @@
 //! Tests that each field of an Ingestor's `webhook` changes the gateway's behavior as documented.
 
-use journal::facts::IngestorState;
+use reports::facts::IngestorState;
 use serde_json::json;
 
 use super::world::{BODY, World, request};

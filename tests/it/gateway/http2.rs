@@ -187,7 +187,7 @@ async fn signature_covers_authority() {
     let answer = sender.send(request("POST", PATH, &headers, b"{}")).await;
     assert_eq!(answer.status, 202, "{answer:?}");
     let records = world.records(&uid).await;
-    let mut kept = records[0].event.headers.iter();
-    let host = kept.find(|(name, _)| &**name == "host");
-    assert_eq!(&*host.unwrap().1, "hooks.example.test");
+    let mut kept = records[0].event.headers.pairs();
+    let host = kept.find(|(name, _)| *name == "host");
+    assert_eq!(host.unwrap().1, "hooks.example.test");
 }

@@ -12,7 +12,7 @@ use gateway::{
     journals::{JournalChoice, StoredJournal},
 };
 use journal::{
-    Journal as _,
+    port::Endpoints as _,
     wal::{self, Wal},
 };
 use ops::ready::Readiness;

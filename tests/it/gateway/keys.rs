@@ -7,9 +7,9 @@ use base::{
     time::{Clock as _, SystemClock},
 };
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use journal::facts::{IngestorState, SecretState};
 use k8s_openapi::api::core::v1::ConfigMap;
 use rcgen::{KeyPair, PKCS_ED25519};
+use reports::facts::{IngestorState, SecretState};
 use serde_json::{Value, json};
 use signatures::Signer;
 
@@ -80,8 +80,8 @@ async fn issuer_keys_verify_and_rotate() {
     let again = send(&world, &good).await;
     assert!(again.is_replay());
     let records = world.records(&uid).await;
-    let mut stored = records[0].event.headers.iter();
-    assert!(stored.all(|(name, _)| &**name != "authorization"));
+    let mut stored = records[0].event.headers.pairs();
+    assert!(stored.all(|(name, _)| name != "authorization"));
 
     let past = SystemClock.now().0 / 1_000 - 200;
     let (unsigned, _) = good.rsplit_once('.').unwrap();

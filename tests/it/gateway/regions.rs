@@ -6,16 +6,16 @@ mod paypal;
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use base::{
-    IngestorUid,
+    IngestorUid, PackedHeaders,
     tasks::Tasks,
     testing::clock::ManualClock,
     time::{Clock as _, SystemClock},
 };
 use gateway::{Gateway, Handle, Options, PreparedGateway, Surroundings};
-use journal::facts::IngestorState;
 use ops::ready::Readiness;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
 use region::{Availability, Dependencies, ForwardedEvent, Outcome, Regions, Terms};
+use reports::facts::IngestorState;
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -223,7 +223,7 @@ async fn handover_keeps_body_limit() {
             apart: false,
             rewritten: false,
             traceparent: None,
-            headers: Vec::new(),
+            headers: PackedHeaders::default(),
             query: "".into(),
             body: vec![b' '; bytes].into(),
         };
@@ -260,7 +260,7 @@ async fn event_is_stored_at_home() {
     let records = eu.world.records(&eu.uid()).await;
     let event = &records[0].event;
     assert_eq!((&*event.event_id, &event.body[..]), ("github/d-1", BODY));
-    let named = |name: &str| event.headers.iter().any(|(known, _)| **known == *name);
+    let named = |name: &str| event.headers.pairs().any(|(known, _)| known == name);
     assert!(named("x-github-delivery") && named("content-type"));
     assert!(!named("x-hub-signature-256"), "no credential moves");
 

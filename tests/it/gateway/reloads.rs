@@ -1,7 +1,7 @@
 //! Tests changes of Secrets and Ingestors while the gateway runs.
 
-use journal::facts::{IngestorState, SecretState::Missing};
 use k8s_openapi::api::core::v1::Secret;
+use reports::facts::{IngestorState, SecretState::Missing};
 use serde_json::json;
 
 use super::world::{BODY, SECRET, World, loopback};

@@ -6,7 +6,8 @@ use std::io::Write as _;
 use api::Observation;
 use base::IngestorUid;
 use flate2::{Compression, write::GzEncoder};
-use journal::{Tally, facts::IngestorState};
+use journal::Tally;
+use reports::facts::IngestorState;
 use serde_json::json;
 
 use super::world::{ABSENT, GITHUB, SECRET, World, github_with, loopback, sign, text_body};
@@ -41,7 +42,7 @@ async fn compressed_body_is_verified() {
     assert_eq!(records.len(), 2);
     for record in records {
         assert_eq!(&record.event.body[..], BODY);
-        let mut names = record.event.headers.iter().map(|(name, _)| &**name);
+        let mut names = record.event.headers.pairs().map(|(name, _)| name);
         assert!(!names.any(|name| name == "content-encoding" || name == "content-length"));
     }
 }
@@ -91,9 +92,9 @@ async fn harmless_header_mistakes_pass() {
         assert_eq!(answer.status, 202, "{mistake:?}: {answer:?}");
     }
     for record in world.records(&uid).await {
-        let mut headers = record.event.headers.iter();
+        let mut headers = record.event.headers.pairs();
         let json = |value: &str| value.to_ascii_lowercase().contains("json") && value != "json";
-        assert!(headers.any(|(name, value)| &**name == "content-type" && json(value)));
+        assert!(headers.any(|(name, value)| name == "content-type" && json(value)));
     }
 }
 

@@ -14,13 +14,13 @@ use embedded::Server;
 use engine::start::{self, Engine, Ports};
 use gateway::{Gateway, Handle, Options, Surroundings};
 use journal::{
-    Journal, Local, Tally,
-    facts::IngestorState,
+    Journal, Tally,
     wal::{self, Wal},
 };
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use kube::{Api, Client, api::PostParams};
 use ops::ready::Readiness;
+use reports::{Local, facts::IngestorState};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{

@@ -11,13 +11,14 @@ mod world;
 
 use std::sync::{Arc, Mutex};
 
-use base::testing::clock::ManualClock;
+use base::{Epoch, Holder, testing::clock::ManualClock};
 use futures::{FutureExt as _, future::BoxFuture};
 use journal::{
-    Journal, Local, Source,
-    cases::{CASES, Limits, Nothing, Storage},
+    Journal, Subscription,
+    cases::{Access, CASES, Limits, Storage, Subscriptions},
     testing::storage::Simulated,
 };
+use reports::{Local, Source, testing::FakeFacts};
 
 use self::world::{Fleet, Gateway, RestartableSource};
 
@@ -71,14 +72,28 @@ impl Storage for Networked {
         self.disk.clock()
     }
 
-    fn source(&self, journal: Arc<dyn Journal>) -> BoxFuture<'_, Arc<dyn Source>> {
-        let local = Local::new(journal, Arc::new(Nothing::default()));
+    fn access(&self, journal: Arc<dyn Journal>) -> BoxFuture<'_, Access> {
+        let local = Local::new(journal, Arc::new(FakeFacts::default()));
         self.source.set(Some(Arc::new(local)));
-        self.connect().boxed()
+        let access = |source: Arc<dyn Source>| Access {
+            subscriptions: Box::new(RemoteQueues(Arc::clone(&source))),
+            intake: source,
+            is_remote: true,
+        };
+        self.connect().map(access).boxed()
+    }
+}
+
+#[derive(Debug)]
+struct RemoteQueues(Arc<dyn Source>);
+
+impl Subscriptions for RemoteQueues {
+    fn open(&self, holder: Holder) -> BoxFuture<'_, Arc<dyn Subscription>> {
+        self.0.open(holder).map(Result::unwrap).boxed()
     }
 
-    fn is_remote(&self) -> bool {
-        true
+    fn highest_epoch(&self) -> BoxFuture<'_, Epoch> {
+        self.0.highest_epoch().map(Result::unwrap).boxed()
     }
 }
 

@@ -7,7 +7,7 @@ use http::{HeaderName, header::CONTENT_TYPE};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use base::{IngestorUid, PayloadDigest};
+use base::{IngestorUid, PackedHeaders, PayloadDigest};
 use endpoint::{
     encoding,
     identity::{IdSources, identify},
@@ -16,9 +16,6 @@ use endpoint::{
     routes::Endpoint,
 };
 use verify::{Accepted, Rejected, Rejection, Request, Verifier};
-
-/// Names and values of an event's headers.
-pub(crate) type Headers = Vec<(Box<str>, Box<str>)>;
 
 /// One check of a captured request, and its result: what is right, or what is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -102,7 +99,7 @@ pub(crate) fn verify_any_body<'a>(
 pub(crate) fn stored_parts(
     endpoint: &Endpoint,
     request: &Request<'_>,
-) -> Result<(Headers, Vec<u8>), Problem> {
+) -> Result<(PackedHeaders, Vec<u8>), Problem> {
     let unpacked = unpack_body(endpoint, request)?;
     let default_type = media::assumed_type(request.headers);
     let of_packed_body = encoding::headers_of_packed_body(request.headers);
@@ -114,12 +111,14 @@ pub(crate) fn stored_parts(
     let stored = request.headers.iter().filter(|(name, _)| is_stored(name));
     let stored = stored.map(|(name, value)| {
         let value = decide::forward::stored_value(value.as_bytes());
-        (name.as_str().into(), value.into())
+        (name.as_str(), value)
     });
-    let default_type =
-        default_type.map(|media_type| (CONTENT_TYPE.as_str().into(), media_type.into()));
-    let headers = stored.chain(default_type).collect();
-    Ok((headers, unpacked.unwrap_or_else(|| request.body.to_vec())))
+    let default_type = default_type.map(|media_type| ("content-type", media_type.into()));
+    let headers: Vec<_> = stored.chain(default_type).collect();
+    Ok((
+        PackedHeaders::new(&headers),
+        unpacked.unwrap_or_else(|| request.body.to_vec()),
+    ))
 }
 
 fn step(name: &'static str, verdict: Result<String, Problem>) -> Step {

@@ -4,8 +4,8 @@ use std::{ops::ControlFlow, time::Duration};
 
 use api::DecisionSpec;
 use base::{
-    Event, IngestorUid, Letter, LetterId, LogId, Millis, Origin, PayloadDigest, Position, Record,
-    RecordId, SpecDigest, testing::clock::ManualClock, time::Clock as _,
+    Event, IngestorUid, Letter, LetterId, LogId, Millis, Origin, PackedHeaders, PayloadDigest,
+    Position, Record, RecordId, SpecDigest, testing::clock::ManualClock, time::Clock as _,
 };
 use bytes::Bytes;
 use decide::pipeline::Compiled;
@@ -31,7 +31,7 @@ fn event(ingestor: &str, body: &str) -> Event {
         accepted_at: NOON,
         origin: Origin::Request,
         traceparent: None,
-        headers: vec![("content-type".into(), "application/json".into())],
+        headers: PackedHeaders::new(&[("content-type", "application/json")]),
         query: "".into(),
         body: Bytes::copy_from_slice(body.as_bytes()),
     }

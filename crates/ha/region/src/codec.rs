@@ -6,6 +6,7 @@ use std::{iter, sync::Arc};
 use bytes::Bytes;
 
 use super::pb::{self, hand_over_response::Outcome as WireOutcome};
+use base::PackedHeaders;
 use ops::telemetry::context::parse_traceparent;
 
 /// Maximum size of one message between regions, in bytes. It has room for a piece of an event's body, and for 64
@@ -35,7 +36,7 @@ pub struct ForwardedEvent {
     pub rewritten: bool,
     pub traceparent: Option<Box<str>>,
     /// Headers of the request, without credentials.
-    pub headers: Vec<(Box<str>, Box<str>)>,
+    pub headers: PackedHeaders,
     pub query: Box<str>,
     pub body: Bytes,
 }
@@ -85,9 +86,9 @@ pub(super) struct Malformed(pub(super) &'static str);
 /// Encodes all of an event but its body. The receiver's last reported uptime is echoed back in `served`, so that the
 /// receiver can detect an event that was delayed too long.
 pub(super) fn encode_head(event: &ForwardedEvent, terms: Terms, receiver_uptime: u64) -> pb::Head {
-    let header = |(name, value): &(Box<str>, Box<str>)| pb::Header {
-        name: name.as_ref().to_owned(),
-        value: value.as_ref().to_owned(),
+    let header = |(name, value): (&str, &str)| pb::Header {
+        name: name.to_owned(),
+        value: value.to_owned(),
     };
     pb::Head {
         namespace: event.namespace.clone(),
@@ -97,7 +98,7 @@ pub(super) fn encode_head(event: &ForwardedEvent, terms: Terms, receiver_uptime:
         apart: event.apart,
         rewritten: event.rewritten,
         traceparent: event.traceparent.as_deref().map(str::to_owned),
-        headers: event.headers.iter().map(header).collect(),
+        headers: event.headers.pairs().map(header).collect(),
         query: event.query.as_ref().to_owned(),
         body_length: u64::try_from(event.body.len()).unwrap_or(u64::MAX),
         served: Some(receiver_uptime),
@@ -138,7 +139,7 @@ pub(super) fn body_length(head: &pb::Head) -> Result<usize, Malformed> {
 
 /// Decodes an event of another region from its first message (its head) and its body.
 pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<ForwardedEvent, Malformed> {
-    let header = |header: pb::Header| (header.name.into(), header.value.into());
+    let headers = head.headers.iter().map(|it| (&*it.name, &*it.value));
     Ok(ForwardedEvent {
         namespace: head.namespace,
         name: head.name,
@@ -147,7 +148,7 @@ pub(super) fn decode_event(head: pb::Head, body: Bytes) -> Result<ForwardedEvent
         apart: head.apart,
         rewritten: head.rewritten,
         traceparent: decode_traceparent(head.traceparent),
-        headers: head.headers.into_iter().map(header).collect(),
+        headers: headers.collect(),
         query: head.query.into(),
         body,
     })
@@ -250,7 +251,7 @@ mod tests {
                 apart,
                 rewritten,
                 traceparent: None,
-                headers: vec![("x-a".into(), header.into())],
+                headers: PackedHeaders::new(&[("x-a", header)]),
                 query: query.into(),
                 body: vec![7; length].into(),
             };
@@ -286,7 +287,7 @@ mod tests {
             apart: true,
             rewritten: true,
             traceparent: Some("p".into()),
-            headers: vec![("n".into(), "v".into())],
+            headers: PackedHeaders::new(&[("n", "v")]),
             query: "q".into(),
             body: "hi".into(),
         };

@@ -28,12 +28,15 @@ use self::{
 use super::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
-    News, NewsCursor, SpecText, Subscription, SubscriptionError, Tally,
+    SpecText, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError, SourceEvent},
+    port::Intake,
+};
+use reports::{
+    Deliveries, IngestorStates, News, NewsCursor, Queues,
     facts::IngestorState,
     outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
-    port::{IngestorStates, Intake, Queues},
 };
 
 type Client = pb::journal_client::JournalClient<InterceptedService<Channel, Selector>>;
@@ -324,7 +327,6 @@ impl Queues for Remote {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl IngestorStates for Remote {
     fn gateway(&self) -> Option<Arc<str>> {
         self.shared.gateway.clone()
@@ -398,7 +400,6 @@ impl IngestorStates for Remote {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl Intake for Remote {
     /// Sends events from a source inside the cluster to the gateway's journal. Oversized ones are dropped and counted.
     fn append_all(&self, mut batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
@@ -423,7 +424,9 @@ impl Intake for Remote {
         }
         .boxed()
     }
+}
 
+impl Deliveries for Remote {
     /// Asks the remote gateway to send Observations to a Destination, and returns the receiver's HTTP answer.
     fn send(&self, request: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
         let mut client = self.shared.client.clone();

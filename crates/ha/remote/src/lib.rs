@@ -32,7 +32,7 @@ pub mod view;
 use proto::journal as pb;
 
 #[cfg(doc)]
-use journal::Source;
+use reports::Source;
 
 /// Maximum size of a message from a core to a gateway, in bytes. Each connection can make the gateway hold one such
 /// message in memory before the request counts towards the limit `MAX_CALLS`.

@@ -18,8 +18,8 @@ use self::{
 };
 use super::{client::Remote, contacts::Contacts, lookup::GatewayNames};
 use base::{LogId, tasks::Tasks};
-use journal::Source;
 use peer::{Credentials, ExpectedPeer, Role};
+use reports::{IngestorStates as _, Queues as _};
 
 /// How often a core looks up the names in `--gateways`.
 pub const LOOKUP_INTERVAL: Duration = Duration::from_secs(2);

@@ -27,8 +27,9 @@ use super::{
     view::{self, MapView},
 };
 use base::{Bucket, Holder, tasks::Tasks};
-use journal::{Source, SubscriptionError};
+use journal::SubscriptionError;
 use peer::PeerIdentity;
+use reports::Source;
 
 /// Maximum number of messages that wait to be sent on one connection: 4 MiB, with at most 256 KiB each as usual.
 const SEND_QUEUE_LENGTH: usize = 16;

@@ -5,7 +5,7 @@ use std::{borrow::Cow, fmt};
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use crate::routes::Endpoint;
-use base::Headers;
+use base::PackedHeaders;
 use decide::{
     body, media,
     names::{EVENT_TYPE_HEADER, MAX_TYPE_CHARS},
@@ -34,7 +34,7 @@ impl TypeSource {
 }
 
 /// Returns headers in the form to which [`record`] can add.
-pub fn editable(headers: &impl Headers) -> Vec<Header<'_>> {
+pub fn editable(headers: &PackedHeaders) -> Vec<Header<'_>> {
     let pairs = headers.pairs();
     pairs.map(|(name, value)| (name, value.into())).collect()
 }

@@ -22,13 +22,13 @@ use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
-    facts::{
-        FactSource, HistoryState, HookReport, IngestorState, JournalUsage, PlacementReport,
-        RepeatCounts, SubscriptionReport,
-    },
     port::Endpoints,
 };
 use ops::undelivered::senders_id;
+use reports::facts::{
+    FactSource, HistoryState, HookReport, IngestorState, JournalUsage, PlacementReport,
+    RepeatCounts, SubscriptionReport,
+};
 
 /// Minimum time between two reports of refused requests to the cores. It keeps their work small in a flood.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -350,7 +350,6 @@ impl StatusTable {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl FactSource for StatusTable {
     /// Returns what this gateway reports for an Ingestor's status, with the current counts of refused requests.
     fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {

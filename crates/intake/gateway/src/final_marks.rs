@@ -18,8 +18,8 @@ use tracing::warn;
 use base::{
     IngestorUid, Millis, QueueId, disk::write_private, pace::Marks, tasks::Tasks, time::Clock,
 };
-use journal::pace::{Ask, PaceAnswer, Paced};
 use ops::ready::{Gate, Readiness};
+use reports::pace::{Ask, PaceAnswer, Paced};
 
 /// Name of the readiness check. It exists only after a stop with final marks.
 pub(super) const GATE: &str = "order";

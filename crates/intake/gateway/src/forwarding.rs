@@ -12,20 +12,18 @@ use super::{
 };
 use base::condition::Condition;
 use history::History;
-use journal::pace::Paced;
 use outbound::forward::{Forwarder, ObjectCache};
+use reports::pace::Paced;
 
-/// Starts to send the copies that wait in the journal's forward queues. `None`: it has none.
+/// Starts to send the copies that wait in the journal's forward queues.
 pub(super) fn start(
     journal: &Arc<OpenJournal>,
     history: Option<&History>,
     has_lease: Condition,
     shared: &Shared,
     process: &Surroundings<'_>,
-) -> Result<Option<Arc<dyn Paced>>, Error> {
-    let Some(queues) = process.journal.forward_queues() else {
-        return Ok(None);
-    };
+) -> Result<Arc<dyn Paced>, Error> {
+    let queues = process.journal.forward_queues();
     super::sharing::start(journal, Arc::clone(&queues), shared, process)?;
     let forwarder = Forwarder {
         log: process.journal.log(),
@@ -54,7 +52,7 @@ pub(super) fn start(
         fan_out: Arc::clone(&journal.fan_out),
         has_lease,
     };
-    Ok(Some(forwarder.start(process.registry)?))
+    Ok(forwarder.start(process.registry)?)
 }
 
 /// Tells the forward queues of a watch event about an object that they may use.
@@ -95,12 +93,12 @@ pub(super) fn start_history(
     shared: &Shared,
     process: &Surroundings<'_>,
 ) -> Result<Option<Arc<History>>, Error> {
-    let (Some(options), Some(queues)) = (options, process.journal.forward_queues()) else {
+    let Some(options) = options else {
         return Ok(None);
     };
     let gateway = history::Surroundings {
         journal: Arc::clone(&process.journal),
-        queues,
+        queues: process.journal.forward_queues(),
         ingestors: Arc::<StatusTable>::clone(&journal.statuses),
         clock: Arc::clone(&process.clock),
     };
@@ -131,7 +129,7 @@ impl PreparedGateway {
 impl Handle {
     /// Returns the part that takes the shares of rate limits, and the bounds of ordered queues.
     #[must_use]
-    pub fn paced(&self) -> Option<Arc<dyn Paced>> {
+    pub fn paced(&self) -> Arc<dyn Paced> {
         self.local.paced()
     }
 

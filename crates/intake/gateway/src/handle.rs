@@ -11,11 +11,11 @@ use super::{
     sources::SourceLimiter,
 };
 use base::condition::Condition;
-use journal::{facts::FactSource, outgoing::Sender};
 use ops::ready::Gate;
 use outbound::Outbound;
 use region::Taker;
 use remote::limit::SourceLimit;
+use reports::{facts::FactSource, outgoing::Sender};
 
 /// Handle of a running gateway, with which the process can stop it.
 #[derive(Clone, Debug)]

@@ -26,7 +26,6 @@ use base::{IngestorUid, Millis, QueueId, time::Clock};
 use journal::{
     Journal, Tally,
     changes::{ChangeSet, Cursor},
-    facts::{FactSource as _, JournalUsage},
     forward::ForwardQueues,
 };
 use ops::{
@@ -34,6 +33,7 @@ use ops::{
     metrics::{INGESTOR, to_f64},
 };
 use outbound::forward::{IngestorTable as _, Orphaned};
+use reports::facts::{FactSource as _, JournalUsage};
 
 const REVIEW_EVERY: Duration = Duration::from_secs(1);
 
@@ -60,9 +60,7 @@ struct UsageReader {
 }
 
 pub(super) fn start(journal: &OpenJournal, process: &Surroundings<'_>) -> Result<(), Error> {
-    let Some(queues) = process.journal.forward_queues() else {
-        return Ok(());
-    };
+    let queues = process.journal.forward_queues();
     let reader = UsageReader {
         journal: Arc::clone(&process.journal),
         queues,

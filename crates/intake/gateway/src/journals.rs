@@ -27,14 +27,13 @@ use api::decision::QueueSpec;
 use base::{LogId, condition::Condition, disk::Disk, locks::FairLock, tasks::Tasks};
 use history::History;
 use journal::{
-    Appender, Journal, Parts, appender_of,
-    facts::FactSource,
+    Journal,
     forward::ForwardQueues,
-    pace::Paced,
     port::{Letters, Log},
 };
 use ops::{recent::Recent, tap::Taps, traffic::FailedAttempts};
 use outbound::forward::OpenWrites;
+use reports::{facts::FactSource, pace::Paced};
 
 /// The parts of a process from which all its journals draw.
 #[derive(Clone, Debug)]
@@ -55,9 +54,8 @@ pub(crate) struct Pools {
 pub(crate) struct OpenJournal {
     pub(crate) id: LogId,
     pub(crate) log: Arc<dyn Log>,
-    pub(crate) appender: Arc<dyn Appender>,
     pub(crate) dead_letters: Arc<dyn Letters>,
-    pub(crate) queues: Option<Arc<dyn ForwardQueues>>,
+    pub(crate) queues: Arc<dyn ForwardQueues>,
     /// `None` for the local journal, which has each spec before a route does.
     pub(crate) specs: Option<SpecRecorder>,
     pub(crate) statuses: Arc<StatusTable>,
@@ -80,14 +78,12 @@ pub(crate) struct OpenJournal {
 impl OpenJournal {
     /// Creates the state of a local journal.
     pub(crate) fn new(process: &Surroundings<'_>, pools: Pools, recent_bytes: u64) -> Self {
-        // `Parts` adapts the journal to its narrower traits.
-        let parts = Arc::new(Parts(Arc::clone(&process.journal)));
-        let statuses = StatusTable::new(Arc::<Parts<_>>::clone(&parts), Arc::clone(&process.clock));
+        let journal = || Arc::clone(&process.journal);
+        let statuses = StatusTable::new(journal(), Arc::clone(&process.clock));
         Self {
             id: process.journal.log(),
-            log: Arc::<Parts<_>>::clone(&parts),
-            appender: appender_of(&process.journal),
-            dead_letters: parts,
+            log: journal(),
+            dead_letters: journal(),
             queues: process.journal.forward_queues(),
             specs: None,
             statuses: Arc::new(statuses),
@@ -130,7 +126,7 @@ pub struct StoredJournal<'a> {
 pub struct JournalHandle {
     pub(crate) journal: Arc<OpenJournal>,
     choice: Arc<JournalChoice>,
-    paced: Option<Arc<dyn Paced>>,
+    paced: Arc<dyn Paced>,
     history: Option<Arc<History>>,
 }
 
@@ -183,8 +179,8 @@ impl JournalHandle {
 
     /// Returns the part that takes the shares of rate limits, and the bounds of ordered queues.
     #[must_use]
-    pub fn paced(&self) -> Option<Arc<dyn Paced>> {
-        self.paced.clone()
+    pub fn paced(&self) -> Arc<dyn Paced> {
+        Arc::clone(&self.paced)
     }
 
     #[must_use]
@@ -215,7 +211,7 @@ impl JournalHandle {
         let queues = self.journal.log.forward_queues();
         let describe = |(queue, reason)| {
             let QueueSpec { ingestor, forward } =
-                serde_json::from_str(&queues.as_ref()?.spec(&queue)?).ok()?;
+                serde_json::from_str(&queues.spec(&queue)?).ok()?;
             Some(format!(
                 "{}/{} ({reason})",
                 ingestor.namespace, forward.destination

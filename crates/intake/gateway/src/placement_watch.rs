@@ -19,13 +19,13 @@ use api::{
 };
 use base::IngestorUid;
 use endpoint::routes::Route;
-use journal::facts::{FactSource as _, ForwardProblem, PlacementReport};
 use ops::metrics::{INGESTOR, Registrar};
 use outbound::forward::{DestinationProbe, ObjectName};
 use region::{
     Regions, compare,
     failover::{Admission, DestinationHealth, QueueSample},
 };
+use reports::facts::{FactSource as _, ForwardProblem, PlacementReport};
 
 /// Queues report as often.
 const INTERVAL: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use std::{
 };
 
 use base::Millis;
-use journal::facts::{RefusalCounter, RefusedRequests};
+use reports::facts::{RefusalCounter, RefusedRequests};
 
 /// Minimum time between two log lines about requests that the same endpoint refused for the same reason.
 pub(super) const LOG_INTERVAL: Duration = Duration::from_secs(10);

@@ -17,12 +17,9 @@ use super::{
 use api::condition::Reason;
 use base::{IngestorUid, Millis, QueueId, locks::FairLock, time::Clock};
 use fan_out::{FanOut, Host, Inlet, Listing, Name, NamespaceReader};
-use journal::{
-    facts::{FactSource as _, SubscriptionReport},
-    fan_out::FanOutLog,
-    forward::ForwardQueues,
-};
+use journal::{fan_out::FanOutLog, forward::ForwardQueues};
 use outbound::forward::{NamespaceProbe, ObjectCache};
+use reports::facts::{FactSource as _, SubscriptionReport};
 
 /// `None` until the gateway has listed Ingestors and Namespaces.
 pub(crate) type SubscriberSlot = Arc<ArcSwapOption<SubscriberTable>>;
@@ -56,9 +53,7 @@ pub(super) fn start(
     shared: &Shared,
     process: &Surroundings<'_>,
 ) -> Result<(), Error> {
-    let Some(log) = queues.fan_out() else {
-        return Ok(());
-    };
+    let log = queues.fan_out();
     let host = Arc::new(FanOutHost {
         journal: Arc::clone(journal),
         log,
@@ -71,13 +66,11 @@ pub(super) fn start(
         },
     });
     let (board, clock) = (Arc::clone(&journal.fan_out), Arc::clone(&process.clock));
-    if let Some(fan_out) = FanOut::new((journal.id, queues), board, host, clock, process.registry)?
-    {
-        let stop = process.tasks.token();
-        process.tasks.spawn("gateway-fan-out", async move {
-            stop.run_until_cancelled(Box::pin(fan_out.run())).await;
-        });
-    }
+    let fan_out = FanOut::new((journal.id, queues), board, host, clock, process.registry)?;
+    let stop = process.tasks.token();
+    process.tasks.spawn("gateway-fan-out", async move {
+        stop.run_until_cancelled(Box::pin(fan_out.run())).await;
+    });
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use crate::Environment;
 use config::Bytes;
-use journal::{Journal as _, Stats, wal::Wal};
+use journal::{Stats, port::Log as _, wal::Wal};
 
 /// Interval at which the process checks whether the journal has room: shorter than that of readiness probes.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

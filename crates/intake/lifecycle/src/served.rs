@@ -7,7 +7,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use crate::purge::JournalPurge;
 use base::{tasks::Tasks, time::Clock};
 use gateway::journals::JournalHandle;
-use journal::{Journal as _, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use ops::{
     admin::events::Events,
     erasure::{OutsideCopies, Purging},

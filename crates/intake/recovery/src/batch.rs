@@ -9,14 +9,14 @@ use futures::future::{try_join, try_join_all};
 
 use crate::{GatewayJournal, shared::SharedQueues};
 use base::{
-    Group, Millis, Origin, PackedEvent, Position, QueueId, SpecDigest, condition::Condition,
-    planted,
+    Event, Group, Millis, Origin, Position, QueueId, SpecDigest, condition::Condition, planted,
 };
 use decide::forward::owed::with_debts;
 use journal::{
-    AppendError, Journal as _, SubscriptionError, appender_of,
+    AppendError, SubscriptionError,
     erasure::hold_off,
     forward::ForwardQueues,
+    port::{Endpoints as _, Log as _},
     wal::{COMMIT_SHARE_BYTES, Wal},
 };
 
@@ -34,13 +34,13 @@ pub(crate) struct SourceJournal {
 }
 
 impl SourceJournal {
-    pub(crate) fn new(name: String, wal: Arc<Wal>, is_held: Condition) -> Option<Arc<Self>> {
-        Some(Arc::new(Self {
+    pub(crate) fn new(name: String, wal: Arc<Wal>, is_held: Condition) -> Arc<Self> {
+        Arc::new(Self {
             name,
-            queues: wal.forward_queues()?,
+            queues: wal.forward_queues(),
             wal,
             is_held,
-        }))
+        })
     }
 }
 
@@ -91,7 +91,7 @@ pub(crate) struct Moved {
 #[derive(Default)]
 struct Settlement<'a> {
     taken: Vec<(&'a SourceQueue, Position)>,
-    amended: Vec<(&'a SourceQueue, Position, PackedEvent)>,
+    amended: Vec<(&'a SourceQueue, Position, Event)>,
 }
 
 impl Settlement<'_> {
@@ -99,11 +99,7 @@ impl Settlement<'_> {
         let mut amendments = Vec::new();
         for (source, position, event) in &self.amended {
             amendments.push(async move {
-                let log = source
-                    .journal
-                    .queues
-                    .fan_out()
-                    .ok_or(SubscriptionError::Closing)?;
+                let log = source.journal.queues.fan_out();
                 let amended = log.amend(*position, event.clone()).await;
                 amended.map_err(|error| SubscriptionError::Disk(error.to_string()))
             });
@@ -209,7 +205,7 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns the events as the target gets them.
-    async fn read(&self) -> Result<(Vec<PackedEvent>, Settlement<'a>), SubscriptionError> {
+    async fn read(&self) -> Result<(Vec<Event>, Settlement<'a>), SubscriptionError> {
         let mut copies = Vec::new();
         let mut settlement = Settlement::default();
         for run in self
@@ -220,11 +216,7 @@ impl<'a> Batch<'a> {
                 continue;
             };
             let positions: Vec<_> = run.iter().map(|(_, position)| *position).collect();
-            let events = source
-                .journal
-                .queues
-                .read_stored(&source.id, &positions)
-                .await?;
+            let events = source.journal.queues.read(&source.id, &positions).await?;
             for (position, event) in positions.into_iter().zip(events) {
                 let Some(event) = event.map(|it| it.event) else {
                     continue;
@@ -258,17 +250,15 @@ impl<'a> Batch<'a> {
         own: &Arc<Wal>,
         target: &QueueId,
         accepted_at: Option<Millis>,
-        before_append: impl FnOnce(&[PackedEvent]),
+        before_append: impl FnOnce(&[Event]),
     ) -> Result<Moved, Error> {
         let spec = own.spec_in_force(target).ok_or(Error::TargetDeleted)?;
         // Only the gateway's local journal is both a source and erasable, and its batches have one queue.
         let mut no_erasures = Vec::new();
         if let Some((source, _)) = self.events.first() {
-            no_erasures.extend(hold_off(&*source.journal.queues, &source.id).await);
+            no_erasures.push(hold_off(&*source.journal.queues, &source.id).await);
         }
-        if let Some(queues) = own.forward_queues() {
-            no_erasures.extend(hold_off(&*queues, target).await);
-        }
+        no_erasures.push(hold_off(&*own.forward_queues(), target).await);
         let (events, settlement) = self.read().await?;
         let copy = |event| moved_copy(event, target, spec.digest, accepted_at);
         let mut copies: Vec<_> = events.into_iter().map(copy).collect();
@@ -280,14 +270,13 @@ impl<'a> Batch<'a> {
             before_append(&copies);
         }
         if let Some(group) = Group::of_all(copies) {
-            let appender = appender_of(&(Arc::<Wal>::clone(own) as _));
             if planted!(MarksBeforeAppend) {
                 settlement.store().await?;
             }
-            appender.append(&group).await?;
+            own.append(&group, None).await?;
             if planted!(MoveLeavesSourceUnmarked) {
                 // The next round would do this. If no round marked it, the move would never end.
-                appender.append(&group).await?;
+                own.append(&group, None).await?;
             }
         }
         settlement.store().await?;
@@ -315,16 +304,16 @@ async fn mark_moved(taken: &[(&SourceQueue, Position)]) -> Result<(), Subscripti
 }
 
 fn moved_copy(
-    mut event: PackedEvent,
+    mut event: Event,
     target: &QueueId,
     spec: SpecDigest,
     accepted_at: Option<Millis>,
-) -> PackedEvent {
+) -> Event {
     // A journal marks its own dead letter at that position as replayed.
     if let Origin::Replay { letter } = &mut event.origin {
         letter.record.position = Position::NO_DEAD_LETTER;
     }
-    PackedEvent {
+    Event {
         ingestor: target.clone(),
         spec,
         key: None,

@@ -31,11 +31,9 @@ use tokio_util::sync::CancellationToken;
 use self::{external::ExternalStores, session::Session};
 use base::{tasks::Tasks, time::Clock};
 use history::History;
-use journal::{
-    facts::FactSource,
-    wal::{self, Wal},
-};
+use journal::wal::{self, Wal};
 use ops::admin::journals::ExternalStoreStatus;
+use reports::facts::FactSource;
 use store::{Bucket, CacheFolders, JournalFiles};
 
 pub use routes::Announcements;

@@ -18,7 +18,7 @@ use crate::{
     batch::{self, Batch, SourceJournal, SourceQueue},
 };
 use base::{condition::Condition, planted};
-use journal::Journal as _;
+use journal::port::{Endpoints as _, Log as _};
 
 /// Time for which the store must have worked, so that events don't move into one that is about to fail again.
 const SETTLED_AFTER: Duration = Duration::from_secs(10);
@@ -92,11 +92,7 @@ impl Recovery {
         let Some(own) = own.filter(|_| local.stats().backlog > 0) else {
             return Ok(());
         };
-        let Some(journal) =
-            SourceJournal::new(String::new(), Arc::clone(local), Condition::default())
-        else {
-            return Ok(());
-        };
+        let journal = SourceJournal::new(String::new(), Arc::clone(local), Condition::default());
         // The stored journal may have opened a moment ago, and not have read the Destination yet.
         let is_shared = |id: &_| own.is_shared(id) || self.settings.local.is_shared(id);
         let may_move = |id: &_| {

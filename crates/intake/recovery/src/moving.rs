@@ -21,8 +21,11 @@ use crate::{
     sources::Sources,
     survey::DeadLetters,
 };
-use base::{LetterId, Millis, PackedEvent, QueueId, SpecDigest};
-use journal::{AppendError, Journal as _};
+use base::{Event, LetterId, Millis, QueueId, SpecDigest};
+use journal::{
+    AppendError,
+    port::{Endpoints as _, Letters as _, Log as _},
+};
 use ops::{
     admin::{
         events::{Judge, NotSelected, event_to_retry},
@@ -282,7 +285,7 @@ fn routes(found: &[Found], request: &Request, planner: &Planner<'_>) -> Vec<Rout
 }
 
 /// A cache's events keep their time of acceptance, but their entries in the history stay behind.
-fn note_gap_in_history(own: &GatewayJournal, target: &QueueId, copies: &[PackedEvent]) {
+fn note_gap_in_history(own: &GatewayJournal, target: &QueueId, copies: &[Event]) {
     if let Some(history) = &own.history
         && let Some((ingestor, _)) = target.split_forward_queue()
         && let Some(newest) = copies.iter().map(|it| it.accepted_at).max()
@@ -311,11 +314,8 @@ impl Route {
 
     fn is_subscribers(&self) -> bool {
         self.sources.iter().any(|source| {
-            let owner = source
-                .id
-                .split_forward_queue()
-                .zip(source.journal.queues.fan_out());
-            owner.is_some_and(|((uid, _), journal)| journal.is_subscriber(&uid))
+            let owner = source.id.split_forward_queue();
+            owner.is_some_and(|(uid, _)| source.journal.queues.fan_out().is_subscriber(&uid))
         })
     }
 
@@ -388,7 +388,7 @@ impl Route {
                 entry.ok_or_else(|| TryAgain(format!("the gateway is loading {ingestor}")))?;
             return self.retry_dead_letters(&entry.text).await.map_err(TryAgain);
         }
-        let announce = |copies: &[PackedEvent]| {
+        let announce = |copies: &[Event]| {
             if matches!(request.source, Source::Cache(_)) {
                 note_gap_in_history(&own, &target, copies);
             }

@@ -6,10 +6,10 @@ use crate::{
     batch::{Batch, MAX_BYTES, SourceQueue},
     plan::Stay,
 };
-use base::{LogId, Millis, Origin, PackedEvent, Position};
+use base::{Event, LogId, Millis, Origin, Position};
 use decide::forward::owed::{Cause, Certainty, Debt, NamespaceHash};
 use fan_out::{Name, Roster};
-use journal::{Journal as _, SubscriptionError};
+use journal::{SubscriptionError, port::Log as _};
 
 /// A subscriber as the source's events name it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -60,7 +60,7 @@ pub(crate) trait Targets: Fn(&Team) -> Result<Option<NamespaceHash>, Stay> + Syn
 impl<F: Fn(&Team) -> Result<Option<NamespaceHash>, Stay> + Sync> Targets for F {}
 
 impl SharedQueues {
-    fn debts(&self, log: LogId, event: &PackedEvent, position: Position) -> Option<Vec<Debt>> {
+    fn debts(&self, log: LogId, event: &Event, position: Position) -> Option<Vec<Debt>> {
         let none = Roster::default();
         let mut debts = self
             .rosters
@@ -87,11 +87,7 @@ impl SharedQueues {
                 return Ok(());
             };
             source.after = Some(*last);
-            let events = source
-                .journal
-                .queues
-                .read_stored(&source.id, &positions)
-                .await?;
+            let events = source.journal.queues.read(&source.id, &positions).await?;
             for (position, event) in positions.into_iter().zip(events) {
                 let Some(event) = event.map(|it| it.event) else {
                     continue;
@@ -106,7 +102,7 @@ impl SharedQueues {
     pub(crate) fn count(
         &mut self,
         log: LogId,
-        event: &PackedEvent,
+        event: &Event,
         position: Position,
         target_of: &impl Targets,
     ) {
@@ -126,12 +122,7 @@ impl SharedQueues {
     }
 
     /// `None`: the event moves as it is. Unreadable names then make a dead letter here.
-    pub(crate) fn split(
-        &self,
-        log: LogId,
-        event: &PackedEvent,
-        position: Position,
-    ) -> Option<Split> {
+    pub(crate) fn split(&self, log: LogId, event: &Event, position: Position) -> Option<Split> {
         let mut split = Split::default();
         for debt in self.debts(log, event, position)? {
             match self.teams.get(&Team::of(&debt)).map(|it| &it.target) {

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Recovery, batch::SourceJournal};
 use base::condition::Condition;
-use journal::{Journal as _, wal};
+use journal::{port::Log as _, wal};
 use store::{HeldJournal, Host, JournalFiles, RunningJournal, Takeover, Usage};
 
 /// Time for which the end of a recovery waits for the open batch, which would otherwise be repeated.
@@ -141,7 +141,7 @@ impl Opened {
             ..settings.journal.clone()
         };
         let wal = self.recovery.gateway.open_source(files, options).await?;
-        let journal = SourceJournal::new(name, wal, is_held).ok_or("it has no queues")?;
+        let journal = SourceJournal::new(name, wal, is_held);
         self.journals.lock().push(Arc::clone(&journal));
         Ok(journal)
     }

@@ -9,7 +9,7 @@ use api::{
 };
 use base::{LetterId, Millis, QueueId};
 use decide::forward::StoredPolicy;
-use journal::Journal as _;
+use journal::port::{Endpoints as _, Log as _};
 
 /// Number of dead letters that one call lists.
 const LETTER_PAGE: usize = 1_000;

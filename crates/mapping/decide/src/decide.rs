@@ -331,9 +331,8 @@ impl CompiledSpec {
                 clip(traceparent, MAX_EVENT_ID_CHARS),
             );
         }
-        let mut headers = event.headers.iter();
-        let hops = headers.find(|(name, _)| &**name == annotations::HOPS_HEADER);
-        if let Some(hops) = hops.and_then(|(_, hops)| hops.parse::<u32>().ok()) {
+        let hops = event.headers.value(annotations::HOPS_HEADER);
+        if let Some(hops) = hops.and_then(|hops| hops.parse::<u32>().ok()) {
             entries.insert(annotations::HOPS, hops.to_string());
         }
         if let Some(period) = &self.spec.dedup.until_absent_for {

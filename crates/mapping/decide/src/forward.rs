@@ -16,10 +16,7 @@ use api::{
     decision::{Identity, QueueEntry, QueueSpec},
     ingestor::Forward,
 };
-use base::{
-    Event, EventWith, HISTORY_QUEUE, Headers, IngestorUid, Letter, PackedEvent, QueueId,
-    SpecDigest, packed, with_headers,
-};
+use base::{Event, HISTORY_QUEUE, IngestorUid, Letter, QueueId, SpecDigest};
 use cel::{Budget, Inputs, Literals, Program, Scope, Value, Variable};
 
 use self::selection::Selector;
@@ -73,9 +70,9 @@ impl Eq for CompiledQueue {}
 /// The copies of one event, and the failures of expressions on it.
 #[derive(Debug, Default)]
 pub struct Copies {
-    pub events: Vec<PackedEvent>,
+    pub events: Vec<Event>,
     /// The copies on which `when` has given no answer, each with the dead letter that it must be stored as.
-    pub withheld: Vec<(PackedEvent, Letter)>,
+    pub withheld: Vec<(Event, Letter)>,
     /// The queue whose expression failed, and what the status says about it.
     pub errors: Vec<(QueueId, String)>,
 }
@@ -151,16 +148,16 @@ impl CompiledQueue {
     }
 
     /// Returns the copy of `event` for this queue, ready to be sent.
-    fn copy(&self, event: &EventWith<impl Headers>, key: Option<&str>) -> PackedEvent {
+    fn copy(&self, event: &Event, key: Option<&str>) -> Event {
         if self.destination() == HISTORY_QUEUE {
             // The history keeps the request as it is stored, and the spec by which it was decided.
-            return PackedEvent {
+            return Event {
                 ingestor: self.id.clone(),
                 key: None,
-                ..packed(event)
+                ..event.clone()
             };
         }
-        PackedEvent {
+        Event {
             ingestor: self.id.clone(),
             spec: self.digest,
             event_id: Arc::clone(&event.event_id),
@@ -180,7 +177,7 @@ impl CompiledQueue {
 /// Returns an event of the Ingestor `namespace/name` with the headers that a Destination would get, for a service on a
 /// user's own machine.
 #[must_use]
-pub fn local_copy(ingestor: &str, event: &Event) -> PackedEvent {
+pub fn local_copy(ingestor: &str, event: &Event) -> Event {
     let (namespace, name) = ingestor.split_once('/').unwrap_or_default();
     let queue = QueueSpec {
         ingestor: Identity {
@@ -196,7 +193,7 @@ pub fn local_copy(ingestor: &str, event: &Event) -> PackedEvent {
             key: None,
         },
     };
-    with_headers(event, headers::of_copy(event, &queue, None))
+    event.with_headers(headers::of_copy(event, &queue, None))
 }
 
 /// Returns the variables that the expressions of these queues use.
@@ -226,7 +223,7 @@ pub fn entry_reads_body(entry: &Forward) -> bool {
 
 /// Returns a copy of `event` for each queue whose `when` is true, and withholds one for each whose `when` fails.
 #[must_use]
-pub fn copies(queues: &[CompiledQueue], event: &EventWith<impl Headers>) -> Copies {
+pub fn copies(queues: &[CompiledQueue], event: &Event) -> Copies {
     let inputs =
         |source: &str, used| request_inputs(event, source, used).map_err(|it| it.to_string());
     copies_with(queues, event, inputs)
@@ -235,7 +232,7 @@ pub fn copies(queues: &[CompiledQueue], event: &EventWith<impl Headers>) -> Copi
 /// Makes the copies. `inputs` returns the used variables for an Ingestor's name.
 fn copies_with(
     queues: &[CompiledQueue],
-    event: &EventWith<impl Headers>,
+    event: &Event,
     inputs: impl FnOnce(&str, Scope) -> Result<Inputs, String>,
 ) -> Copies {
     let mut copies = Copies::default();
@@ -288,12 +285,12 @@ fn copies_with(
 
 /// Returns the query of the sender's request, which a copy has in a header.
 #[must_use]
-pub fn query_of_copy(copy: &EventWith<impl Headers>) -> &str {
+pub fn query_of_copy(copy: &Event) -> &str {
     header(copy, QUERY_HEADER).unwrap_or_default()
 }
 
 /// Returns the `used` variables of a copy: the headers with which it is forwarded, and the sender's query and body.
-pub fn inputs_of_copy(copy: &PackedEvent, used: Scope) -> Result<Inputs, BodyError> {
+pub fn inputs_of_copy(copy: &Event, used: Scope) -> Result<Inputs, BodyError> {
     let query = query_of_copy(copy);
     let ingestor = header(copy, headers::INGESTOR_HEADER).and_then(|it| it.split_once('/'));
     let source = ingestor.map_or("", |(_namespace, name)| name);
@@ -302,7 +299,7 @@ pub fn inputs_of_copy(copy: &PackedEvent, used: Scope) -> Result<Inputs, BodyErr
 
 /// Returns the JSON text of which the variable `body` is made, if there is one.
 #[must_use]
-pub fn json_of_copy(copy: &EventWith<impl Headers>) -> Option<String> {
+pub fn json_of_copy(copy: &Event) -> Option<String> {
     json_source(header(copy, "content-type")?, &copy.body)
 }
 

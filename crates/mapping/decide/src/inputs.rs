@@ -1,6 +1,6 @@
 //! Builds the variables that CEL expressions see of a request.
 
-use base::{EventWith, Headers};
+use base::Event;
 use cel::{Inputs, Scope, Value, Variable};
 
 use super::{
@@ -10,7 +10,7 @@ use super::{
 
 /// Returns the `used` variables of the request that brought `event` to the Ingestor named `source`.
 pub(crate) fn request_inputs(
-    event: &EventWith<impl Headers>,
+    event: &Event,
     source: &str,
     used: Scope,
 ) -> Result<Inputs, BodyError> {
@@ -19,7 +19,7 @@ pub(crate) fn request_inputs(
 
 /// Returns the variables as [`request_inputs`] does, with another query than the event's.
 pub(crate) fn inputs_with_query(
-    event: &EventWith<impl Headers>,
+    event: &Event,
     query: &str,
     source: &str,
     used: Scope,
@@ -28,7 +28,7 @@ pub(crate) fn inputs_with_query(
 }
 
 /// Returns the value of the variable `body`.
-pub(crate) fn parse_body(event: &EventWith<impl Headers>) -> Result<Value, BodyError> {
+pub(crate) fn parse_body(event: &Event) -> Result<Value, BodyError> {
     let content_type = event.headers.value("content-type").unwrap_or_default();
     match body::parse(content_type, &event.body) {
         // A heartbeat has no fields.
@@ -39,7 +39,7 @@ pub(crate) fn parse_body(event: &EventWith<impl Headers>) -> Result<Value, BodyE
 
 /// Returns the variables as [`inputs_with_query`] does. `body` is called only if that variable is used.
 pub(crate) fn inputs_with_body<E>(
-    event: &EventWith<impl Headers>,
+    event: &Event,
     (query, source): (&str, &str),
     used: Scope,
     body: impl FnOnce() -> Result<Value, E>,

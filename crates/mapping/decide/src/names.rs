@@ -23,7 +23,7 @@
 use sha2::{Digest as _, Sha256};
 
 use api::{ObservationSpec, decision::Identity};
-use base::{EventWith, Headers};
+use base::Event;
 
 /// Hash characters in a name: 100 bits, so a billion names of one Ingestor collide with a chance of 2^-41.
 const HASH_CHARS: usize = 20;
@@ -106,7 +106,7 @@ pub const MAX_TYPE_CHARS: usize = 64;
 /// Returns whether the event's provider may rewrite the body when it delivers the event again. Two bodies with one id
 /// are then the same event. The id's prefix before `/` names where the id came from, such as the signature scheme.
 #[must_use]
-pub fn is_rewritten(event: &EventWith<impl Headers>) -> bool {
+pub fn is_rewritten(event: &Event) -> bool {
     // An existing prefix must not be added: the `webhook-id` of stored events would change.
     const REWRITING_SOURCES: [&str; 6] = [
         "stripe",
@@ -216,8 +216,7 @@ mod tests {
     #[test]
     fn some_providers_rewrite_bodies() {
         let is_rewritten = |event_id: &str, headers: &[(&str, &str)]| {
-            let headers = headers.iter();
-            is_rewritten(&base::Event {
+            is_rewritten(&Event {
                 ingestor: IngestorUid("uid".into()),
                 spec: SpecDigest([0; 32]),
                 event_id: event_id.into(),
@@ -226,7 +225,7 @@ mod tests {
                 accepted_at: Millis(0),
                 origin: Origin::Request,
                 traceparent: None,
-                headers: headers.map(|(a, b)| ((*a).into(), (*b).into())).collect(),
+                headers: base::PackedHeaders::new(headers),
                 query: "".into(),
                 body: Bytes::new(),
             })

@@ -1,13 +1,11 @@
 //! Defines an accepted event, as the gateway stores it and the engine processes it.
 
-use std::{borrow::Cow, fmt, sync::Arc, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    Headers, IngestorUid, LetterId, Millis, PackedHeaders, PayloadDigest, RecordId, SpecDigest,
-};
+use crate::{IngestorUid, LetterId, Millis, PackedHeaders, PayloadDigest, RecordId, SpecDigest};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Origin {
@@ -18,20 +16,11 @@ pub enum Origin {
 }
 
 /// An accepted event. It holds all that processing needs, so that processing it again gives the same result.
-pub type Event = EventWith<Vec<(Box<str>, Box<str>)>>;
-
-/// An event with borrowed headers. Only the released `append_packed_group` takes one.
-pub type BorrowedEvent<'a> = EventWith<&'a [(&'a str, Cow<'a, str>)]>;
-
-/// An event in the form that it has from its verification until it is sent.
-pub type PackedEvent = EventWith<PackedHeaders>;
-
-/// An accepted event, with its headers in one of several forms.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct EventWith<H> {
+pub struct Event {
     pub ingestor: IngestorUid,
     /// Digest of the decision spec by which the event is processed: the part of the Ingestor's spec that maps,
-    /// filters and deduplicates events. `Journal::put_spec` has stored the spec's text.
+    /// filters and deduplicates events. `Log::put_spec` has stored the spec's text.
     pub spec: SpecDigest,
     /// The sender's id, prefixed with its origin (`header/…`). If the sender gave none, the gateway made one.
     pub event_id: Arc<str>,
@@ -44,19 +33,36 @@ pub struct EventWith<H> {
     /// W3C `traceparent` of the request that brought the event.
     pub traceparent: Option<Box<str>>,
     /// The request's headers in order, with lower-case names. Repeated ones are kept, those with credentials not.
-    pub headers: H,
+    pub headers: PackedHeaders,
     /// The raw query string, without `?`.
     pub query: Box<str>,
     pub body: Bytes,
+}
+
+impl Event {
+    /// Returns a copy that has other headers.
+    #[must_use]
+    pub fn with_headers(&self, headers: PackedHeaders) -> Self {
+        Self {
+            ingestor: self.ingestor.clone(),
+            event_id: Arc::clone(&self.event_id),
+            origin: self.origin.clone(),
+            traceparent: self.traceparent.clone(),
+            headers,
+            query: self.query.clone(),
+            body: self.body.clone(),
+            ..*self
+        }
+    }
 }
 
 /// An event and its copies for forward queues, which a journal stores in one write: all of them, or none.
 #[derive(Clone, Debug)]
 pub struct Group {
     /// They get the positions directly in front of the event's, in this order.
-    pub copies: Vec<PackedEvent>,
+    pub copies: Vec<Event>,
     /// It has the idempotency key. A repeated delivery stores no copy.
-    pub event: PackedEvent,
+    pub event: Event,
     /// True if the same write may end the event, since its Ingestor makes no Observations.
     pub is_filtered: bool,
     /// The queues whose copy is stored as this dead letter, and so never waits to be sent. Those copies come first.
@@ -65,7 +71,7 @@ pub struct Group {
 
 impl Group {
     #[must_use]
-    pub const fn new(copies: Vec<PackedEvent>, event: PackedEvent) -> Self {
+    pub const fn new(copies: Vec<Event>, event: Event) -> Self {
         Self {
             copies,
             event,
@@ -83,7 +89,7 @@ impl Group {
 
     /// Returns the group that stores these events in their order. `None`: there is none.
     #[must_use]
-    pub fn of_all(mut events: Vec<PackedEvent>) -> Option<Self> {
+    pub fn of_all(mut events: Vec<Event>) -> Option<Self> {
         let last = events.pop()?;
         Some(Self::new(events, last))
     }
@@ -96,6 +102,13 @@ impl Group {
     }
 }
 
+impl From<Event> for Group {
+    /// Returns the group of an event without copies.
+    fn from(event: Event) -> Self {
+        Self::new(Vec::new(), event)
+    }
+}
+
 /// Returns the event of a request, without a head. The gateway that stores it sets the time, and the spec with the
 /// key's window.
 #[must_use]
@@ -105,8 +118,8 @@ pub fn new_event(
     key: Option<KeyHash>,
     payload: PayloadDigest,
     body: Bytes,
-) -> PackedEvent {
-    PackedEvent {
+) -> Event {
+    Event {
         ingestor,
         spec: SpecDigest([0; 32]),
         event_id,
@@ -123,36 +136,6 @@ pub fn new_event(
         query: Box::default(),
         body,
     }
-}
-
-/// Returns a copy of `event` that has other headers.
-#[must_use]
-pub fn with_headers<H, Other>(event: &EventWith<H>, headers: Other) -> EventWith<Other> {
-    EventWith {
-        ingestor: event.ingestor.clone(),
-        spec: event.spec,
-        event_id: Arc::clone(&event.event_id),
-        key: event.key,
-        payload: event.payload,
-        accepted_at: event.accepted_at,
-        origin: event.origin.clone(),
-        traceparent: event.traceparent.clone(),
-        headers,
-        query: event.query.clone(),
-        body: event.body.clone(),
-    }
-}
-
-#[must_use]
-pub fn packed(event: &EventWith<impl Headers>) -> PackedEvent {
-    with_headers(event, event.headers.to_packed())
-}
-
-#[must_use]
-pub fn unpacked(event: &EventWith<impl Headers>) -> Event {
-    let pairs = event.headers.pairs();
-    let headers = pairs.map(|(name, value)| (name.into(), value.into()));
-    with_headers(event, headers.collect())
 }
 
 /// An event with its position in the journal.

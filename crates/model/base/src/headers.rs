@@ -1,4 +1,4 @@
-//! Defines the forms in which an event has its headers.
+//! Keeps an event's headers in one buffer, so that copying, storing and reading them costs no allocation for each.
 
 use std::{fmt, io::Write as _};
 
@@ -7,57 +7,8 @@ use bytes::Bytes;
 /// The little-endian length in front of a packed name or value.
 type Length = [u8; 4];
 
-/// Names and values of headers, in their order.
-pub trait Headers {
-    fn pairs(&self) -> impl ExactSizeIterator<Item = (&str, &str)>;
-
-    /// Returns the value of the first header with this name.
-    fn value(&self, name: &str) -> Option<&str> {
-        let mut pairs = self.pairs();
-        pairs.find(|(own, _)| *own == name).map(|(_, value)| value)
-    }
-
-    /// Returns the number of bytes that [`Headers::pack_into`] appends.
-    fn packed_len(&self) -> usize {
-        let pairs = self.pairs();
-        pairs
-            .map(|(name, value)| PackedHeaders::len_of(name, value))
-            .sum()
-    }
-
-    /// Appends each name and value behind its length. This is a part of the journal's format.
-    fn pack_into(&self, out: &mut Vec<u8>) {
-        for (name, value) in self.pairs() {
-            put_text(out, name);
-            put_text(out, value);
-        }
-    }
-
-    fn to_packed(&self) -> PackedHeaders {
-        self.pairs().collect()
-    }
-}
-
-impl<N: AsRef<str>, V: AsRef<str>> Headers for Vec<(N, V)> {
-    fn pairs(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
-        pairs_of(self)
-    }
-}
-
-impl<N: AsRef<str>, V: AsRef<str>> Headers for &[(N, V)] {
-    fn pairs(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
-        pairs_of(self)
-    }
-}
-
-fn pairs_of<N: AsRef<str>, V: AsRef<str>>(
-    headers: &[(N, V)],
-) -> impl ExactSizeIterator<Item = (&str, &str)> {
-    let headers = headers.iter();
-    headers.map(|(name, value)| (name.as_ref(), value.as_ref()))
-}
-
-/// Headers in one buffer, as [`Headers::pack_into`] writes them. Those of a stored event are a slice of its entry.
+/// Names and values of headers in their order, each behind its length. That is a part of the journal's format, so the
+/// headers of a stored event can be a slice of its entry.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct PackedHeaders {
     count: usize,
@@ -65,6 +16,18 @@ pub struct PackedHeaders {
 }
 
 impl PackedHeaders {
+    /// Packs names and values into a buffer without spare room.
+    #[must_use]
+    pub fn new(pairs: &[(impl AsRef<str>, impl AsRef<str>)]) -> Self {
+        let pairs = pairs
+            .iter()
+            .map(|(name, value)| (name.as_ref(), value.as_ref()));
+        let lengths = pairs.clone().map(|(name, value)| Self::len_of(name, value));
+        let mut packer = HeaderPacker::with_capacity(lengths.sum());
+        pairs.for_each(|(name, value)| packer.push(name, value));
+        packer.finish()
+    }
+
     /// Returns the number of bytes that one header takes.
     #[must_use]
     pub const fn len_of(name: &str, value: &str) -> usize {
@@ -99,30 +62,49 @@ impl PackedHeaders {
         let mut next = move || take_text(&mut rest).unwrap_or_default();
         (0..self.count).map(move |_| (next(), next()))
     }
-}
 
-impl Headers for PackedHeaders {
-    fn pairs(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
+    pub fn pairs(&self) -> impl ExactSizeIterator<Item = (&str, &str)> {
         let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
         self.raw_pairs()
             .map(move |(name, value)| (text(name), text(value)))
     }
 
-    fn value(&self, name: &str) -> Option<&str> {
+    /// Returns the value of the first header with this name.
+    #[must_use]
+    pub fn value(&self, name: &str) -> Option<&str> {
         let (_, value) = self.raw_pairs().find(|(own, _)| *own == name.as_bytes())?;
         str::from_utf8(value).ok()
     }
 
-    fn packed_len(&self) -> usize {
+    /// Returns the number of bytes that [`Self::pack_into`] appends.
+    #[must_use]
+    pub const fn packed_len(&self) -> usize {
         self.bytes.len()
     }
 
-    fn pack_into(&self, out: &mut Vec<u8>) {
+    pub fn pack_into(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(&self.bytes);
     }
 
-    fn to_packed(&self) -> PackedHeaders {
-        self.clone()
+    /// Returns these headers and some more.
+    #[must_use]
+    pub fn with<'a>(&'a self, more: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
+        self.pairs().chain(more).collect()
+    }
+
+    /// Returns these headers without those of one name.
+    #[must_use]
+    pub fn without(&self, name: &str) -> Self {
+        self.pairs().filter(|(own, _)| *own != name).collect()
+    }
+
+    /// Returns a copy in a buffer of its own, which keeps no entry or request in memory.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        Self {
+            count: self.count,
+            bytes: Bytes::copy_from_slice(&self.bytes),
+        }
     }
 }
 
@@ -215,7 +197,7 @@ mod tests {
         assert_eq!(Vec::from_iter(packed.pairs()), PAIRS);
         let values = ["a", "empty", "1"].map(|name| packed.value(name));
         assert_eq!(values, [Some("1"), Some(""), None]);
-        assert_eq!(packed.packed_len(), PAIRS.to_vec().packed_len());
+        assert_eq!(packed, PackedHeaders::new(&PAIRS));
     }
 
     #[test]
@@ -230,7 +212,7 @@ mod tests {
     #[test]
     fn only_whole_headers_in_utf8_are_read() {
         let mut stored = Vec::new();
-        PAIRS.to_vec().pack_into(&mut stored);
+        PackedHeaders::new(&PAIRS).pack_into(&mut stored);
         let read = |bytes: &[u8]| PackedHeaders::split_from(&mut bytes.to_vec().into(), 4);
         for end in 0..stored.len() {
             assert_eq!(read(&stored[..end]), None);

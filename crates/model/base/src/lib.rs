@@ -30,11 +30,8 @@ pub mod text;
 pub mod time;
 pub mod wait;
 
-pub use event::{
-    BorrowedEvent, Event, EventWith, Group, Key, KeyHash, Letter, Origin, PackedEvent, Record,
-    new_event, packed, unpacked, with_headers,
-};
-pub use headers::{HeaderPacker, Headers, PackedHeaders};
+pub use event::{Event, Group, Key, KeyHash, Letter, Origin, Record, new_event};
+pub use headers::{HeaderPacker, PackedHeaders};
 pub use ids::{
     BUCKETS, Bucket, DestinationUid, Epoch, HISTORY_QUEUE, Holder, IngestorUid, LetterId, LogId,
     Millis, PayloadDigest, Position, QueueId, RecordId, SpecDigest, parse_journal_id,

@@ -24,7 +24,7 @@ use tokio::{
 
 use crate::{CLIENT_NAME, Error, ErrorKind, KafkaTarget, Password, Tls};
 use api::destination::{Compression, SaslMechanism};
-use base::{Headers as _, PackedEvent};
+use base::Event;
 use decide::forward::{KEY_HEADER, header, original_value};
 
 const LINGER: Duration = Duration::from_millis(5);
@@ -127,7 +127,7 @@ impl KafkaClient {
         Ok(())
     }
 
-    pub(crate) async fn send(&self, copy: &PackedEvent) -> Result<(), Error> {
+    pub(crate) async fn send(&self, copy: &Event) -> Result<(), Error> {
         let record = self.record(copy);
         let bytes = record.estimated_size();
         if bytes + REQUEST_OVERHEAD_BYTES > self.max_request_bytes {
@@ -158,7 +158,7 @@ impl KafkaClient {
         result
     }
 
-    async fn send_in_window(&self, copy: &PackedEvent, record: Record) -> Result<(), Error> {
+    async fn send_in_window(&self, copy: &Event, record: Record) -> Result<(), Error> {
         let key = header(copy, KEY_HEADER);
         if key.is_some() || !self.needs_keys.load(Ordering::Relaxed) {
             let _with_others = self.batching.read().await;
@@ -181,7 +181,7 @@ impl KafkaClient {
         check_stored(&result?)
     }
 
-    fn record(&self, copy: &PackedEvent) -> Record {
+    fn record(&self, copy: &Event) -> Record {
         let mut record = Record::new(&self.topic, copy.body.clone());
         record.key = header(copy, KEY_HEADER).map(|key| key.to_owned().into());
         let headers = copy.headers.pairs();

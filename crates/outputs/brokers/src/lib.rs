@@ -15,7 +15,7 @@ use secrecy::SecretString;
 pub use self::tls::Tls;
 use self::{kafka::KafkaClient, nats::NatsClient};
 use api::destination::{Compression, SaslMechanism};
-use base::{PackedEvent, quote::Quote};
+use base::{Event, quote::Quote};
 
 /// Name under which brokers list our connections.
 const CLIENT_NAME: &str = "zen-fabric";
@@ -163,7 +163,7 @@ impl Client {
 
     /// Sends the copy of an event, and waits until the broker has stored it. After an error it may be stored too.
     /// NATS appends `subject_suffix` to its subject.
-    pub async fn send(&self, copy: PackedEvent, subject_suffix: &str) -> Result<(), Error> {
+    pub async fn send(&self, copy: Event, subject_suffix: &str) -> Result<(), Error> {
         match &self.0 {
             Protocol::Kafka(client) => client.send(&copy).await,
             Protocol::Nats(client) => client.send(copy, subject_suffix).await,

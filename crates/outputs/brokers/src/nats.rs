@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use secrecy::ExposeSecret as _;
 
 use crate::{CLIENT_NAME, Error, ErrorKind, NatsLogin, NatsTarget, Tls};
-use base::{Headers as _, PackedEvent, PackedHeaders};
+use base::{Event, PackedHeaders};
 use decide::forward::{WEBHOOK_ID_HEADER, original_value};
 
 /// Longest wait for an acknowledgement. The event is then sent again, well within a stream's duplicate window.
@@ -80,7 +80,7 @@ impl NatsClient {
         })
     }
 
-    pub(crate) async fn send(&self, copy: PackedEvent, subject_suffix: &str) -> Result<(), Error> {
+    pub(crate) async fn send(&self, copy: Event, subject_suffix: &str) -> Result<(), Error> {
         let subject = match subject_suffix {
             "" => self.subject.clone(),
             suffix => format!("{}{suffix}", self.subject).into(),

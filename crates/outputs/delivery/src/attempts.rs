@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use api::ingestor::ReplyResult;
-use base::{EventWith, Headers, IngestorUid, LogId, Millis, Origin, Position};
+use base::{Event, IngestorUid, LogId, Millis, Origin, Position};
 use decide::forward::{WEBHOOK_ID_HEADER, header, owed::TeamState, received_at};
 
 /// Size of all lines that wait for the history. One namespace may use half.
@@ -69,7 +69,7 @@ pub struct AttemptLine {
 
 /// Returns whether a copy in the journal `log` may have come from another cluster, which keeps its history.
 #[must_use]
-pub fn may_be_recovered(copy: &EventWith<impl Headers>, log: LogId) -> bool {
+pub fn may_be_recovered(copy: &Event, log: LogId) -> bool {
     // A publisher's retry also gives its subscribers' copies a later time, but with entries in their histories.
     let is_shared_again = matches!(
         &copy.origin,
@@ -80,7 +80,7 @@ pub fn may_be_recovered(copy: &EventWith<impl Headers>, log: LogId) -> bool {
 
 /// Returns the id by which lines name an event. Replays and resends keep it, and the time of acceptance.
 #[must_use]
-pub fn stored_event_id(event: &EventWith<impl Headers>) -> &str {
+pub fn stored_event_id(event: &Event) -> &str {
     stored_id(&event.event_id)
 }
 
@@ -100,12 +100,7 @@ pub fn accepted_at_of(line: &[u8]) -> Option<Millis> {
 impl AttemptLine {
     /// Returns the line of an attempt that begins `at` this time.
     #[must_use]
-    pub fn begin(
-        copy: &EventWith<impl Headers>,
-        destination: &str,
-        number: u32,
-        at: Millis,
-    ) -> Self {
+    pub fn begin(copy: &Event, destination: &str, number: u32, at: Millis) -> Self {
         Self {
             accepted_at: copy.accepted_at.0,
             event_id: stored_event_id(copy).to_owned(),
@@ -283,7 +278,7 @@ impl AttemptBuffer {
 
 #[cfg(test)]
 mod tests {
-    use base::{Event, LetterId, PayloadDigest, RecordId, SpecDigest};
+    use base::{Event, LetterId, PackedHeaders, PayloadDigest, RecordId, SpecDigest};
 
     use super::*;
 
@@ -345,7 +340,7 @@ mod tests {
                 accepted_at: Millis(accepted_at),
                 origin,
                 traceparent: None,
-                headers: vec![("zen-received-at".into(), "1970-01-01T00:00:01.25Z".into())],
+                headers: PackedHeaders::new(&[("zen-received-at", "1970-01-01T00:00:01.25Z")]),
                 query: "".into(),
                 body: "{}".into(),
             };

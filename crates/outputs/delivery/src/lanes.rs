@@ -14,7 +14,7 @@ pub use self::arbiter::{Arbiter, merged, wait_for};
 use self::replays::Replays;
 use crate::schedule::{Backlog, Queued};
 use base::{
-    EventWith, Headers, LogId, Millis, Position,
+    Event, LogId, Millis, Position,
     pace::{Bounds, LANES, Marks, Turn},
 };
 use decide::forward::{KEY_HEADER, WEBHOOK_ID_HEADER, header};
@@ -27,7 +27,7 @@ const CLOCK_SET_BACK: Duration = Duration::from_secs(10);
 
 /// Returns the lane of an event's copy: the first ten bits of the SHA-256 of its key, or of its id if it has none.
 #[must_use]
-pub fn lane_of(copy: &EventWith<impl Headers>) -> u16 {
+pub fn lane_of(copy: &Event) -> u16 {
     let key = header(copy, KEY_HEADER).or_else(|| header(copy, WEBHOOK_ID_HEADER));
     let [high, low, ..] = <[u8; 32]>::from(Sha256::digest(key.unwrap_or_default()));
     u16::from_be_bytes([high, low]) >> (u16::BITS - LANES.ilog2())

@@ -21,7 +21,7 @@ use api::{
     destination::{DestinationReason, Http},
     ingestor,
 };
-use base::PackedEvent;
+use base::Event;
 use decide::forward;
 
 /// Operations for all expressions of one attempt, some 3 ms, as for `when` and `key`.
@@ -110,13 +110,13 @@ struct Evaluator<'a> {
     receiver: &'static str,
     inputs: Inputs,
     budget: Budget,
-    copy: &'a PackedEvent,
+    copy: &'a Event,
     /// The first warning, with its field.
     warning: Option<String>,
 }
 
 impl<'a> Evaluator<'a> {
-    fn new(receiver: &'static str, uses: Scope, copy: &'a PackedEvent) -> Result<Self, String> {
+    fn new(receiver: &'static str, uses: Scope, copy: &'a Event) -> Result<Self, String> {
         if parses_large_body(uses, copy) {
             check_size(&copy.body, receiver)?;
         }
@@ -216,7 +216,7 @@ impl Shape {
 
     /// Returns whether [`Shape::request`] parses a large body for this copy.
     #[must_use]
-    pub fn is_slow_for(&self, copy: &PackedEvent) -> bool {
+    pub fn is_slow_for(&self, copy: &Event) -> bool {
         parses_large_body(self.uses, copy)
     }
 
@@ -225,11 +225,7 @@ impl Shape {
     ///
     /// # Errors
     /// An expression fails on this event, or gives something that can't be sent.
-    pub fn request(
-        &self,
-        copy: &PackedEvent,
-        secrets: &[HeaderValue],
-    ) -> Result<Request<Bytes>, String> {
+    pub fn request(&self, copy: &Event, secrets: &[HeaderValue]) -> Result<Request<Bytes>, String> {
         let mut evaluator = Evaluator::new(HTTP, self.uses, copy)?;
         let mut path = None;
         if let Some(expression) = &self.path {
@@ -284,7 +280,7 @@ impl Shape {
     }
 }
 
-fn parses_large_body(uses: Scope, copy: &PackedEvent) -> bool {
+fn parses_large_body(uses: Scope, copy: &Event) -> bool {
     uses.has(Variable::Body) && copy.body.len() > LARGE_BODY_BYTES
 }
 

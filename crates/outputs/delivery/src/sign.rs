@@ -7,7 +7,7 @@ use secrecy::{ExposeSecret as _, SecretString};
 use url::form_urlencoded;
 
 use api::ingestor::{Auth, HmacAlgorithm};
-use base::{PackedEvent, text::prefixed_hex};
+use base::{Event, text::prefixed_hex};
 use decide::forward::{self, WEBHOOK_ID_HEADER};
 use verify::{Descriptor, Outgoing, hmac::Hmac, sign::mac};
 
@@ -113,7 +113,7 @@ impl Signer<'_> {
     pub fn sign_forwarded(
         &self,
         request: &mut Request<Bytes>,
-        copy: &PackedEvent,
+        copy: &Event,
         unix_seconds: i64,
     ) -> Result<Credentials, String> {
         let id = forward::header(copy, WEBHOOK_ID_HEADER).unwrap_or_default();

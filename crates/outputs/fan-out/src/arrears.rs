@@ -43,18 +43,14 @@ impl Snapshot {
 
 fn queues_for(queues: &dyn ForwardQueues, destination: &Name) -> Vec<QueueId> {
     let log = queues.fan_out();
-    let all = log
-        .iter()
-        .flat_map(|it| it.queues_for(&destination.namespace, &destination.name));
-    all.map(|(queue, _)| queue).collect()
+    let all = log.queues_for(&destination.namespace, &destination.name);
+    all.into_iter().map(|(queue, _)| queue).collect()
 }
 
 impl Board {
     /// Returns whether another namespace has a waiting event from before `now`, or a dead letter, for this one.
     pub async fn owes(&self, journal: &dyn Journal, scope: &Scope, now: Millis) -> bool {
-        let Some(queues) = journal.forward_queues() else {
-            return false;
-        };
+        let queues = journal.forward_queues();
         for _ in 0..POLLS {
             if !self.has_waiting(&*queues, scope, now) {
                 // An event can go from the queue to the dead letters, and back by a retry.

@@ -4,7 +4,7 @@ use crate::{
     FanOut,
     lanes::{Span, Spans},
 };
-use base::{Headers as _, Millis, PackedEvent, Position, QueueId, RecordId};
+use base::{Event, Millis, Position, QueueId, RecordId};
 use journal::{
     SubscriptionError,
     fan_out::{Cursors, KEYS_PER_SUBSCRIBER},
@@ -46,7 +46,7 @@ pub(crate) struct Batch {
 /// An event of a batch that was read.
 pub(crate) struct Read {
     pub(crate) record: RecordId,
-    pub(crate) copy: PackedEvent,
+    pub(crate) copy: Event,
     /// For a resent, retried or late event: the time of the next new one, or else the present.
     pub(crate) replay_time: Option<Millis>,
 }
@@ -144,7 +144,7 @@ impl Batch {
         for run in self.events.chunk_by(|one, next| one.queue == next.queue) {
             let Some(first) = run.first() else { continue };
             let positions: Vec<_> = run.iter().map(|it| it.position).collect();
-            let copies = fan_out.queues.read_stored(&first.queue, &positions).await?;
+            let copies = fan_out.queues.read(&first.queue, &positions).await?;
             let log = fan_out.log_id;
             all.extend(positions.into_iter().zip(copies).map(|(position, copy)| {
                 Some(Read {

@@ -13,7 +13,8 @@ use crate::{Feed, Name, lanes::Lane, snapshot::Snapshot};
 use api::decision::Identity;
 use base::{IngestorUid, Millis, Position, QueueId, planted};
 use decide::forward::owed::NamespaceHash;
-use journal::{facts::ForwardProblem, fan_out::FanOutLog};
+use journal::fan_out::FanOutLog;
+use reports::facts::ForwardProblem;
 
 /// The state that one journal's fan-out shares with its queues.
 #[derive(Default)]

@@ -6,9 +6,9 @@ use jiff::Timestamp;
 
 use crate::Name;
 use api::{DestinationStatus, destination::Subscribers, names::is_subdomain};
-use base::{Millis, PackedEvent};
+use base::{Event, Millis};
 use decide::forward::{SharingCondition, owed::TeamState};
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// A Destination's `subscribers`.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ pub trait Publisher: Send + Sync {
 }
 
 pub struct Note<'a> {
-    pub copy: &'a PackedEvent,
+    pub copy: &'a Event,
     pub end: &'a End,
     /// True if `changes` has all teams for which the event is meant.
     pub is_judged_now: bool,

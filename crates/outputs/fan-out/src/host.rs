@@ -5,9 +5,9 @@ use std::{collections::BTreeMap, fmt, sync::Arc, time::Instant};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
-use base::{Group, IngestorUid, Millis, PackedEvent, QueueId, RecordId, locks::FairLock};
+use base::{Event, Group, IngestorUid, Millis, QueueId, RecordId, locks::FairLock};
 use decide::forward::{SharedEvent, TeamVariable};
-use journal::facts::SubscriptionReport;
+use reports::facts::SubscriptionReport;
 
 /// Names a Destination or an Ingestor, and is written as `namespace/name`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -81,7 +81,7 @@ pub trait Inlet: Send + Sync {
     fn is_ordered(&self) -> bool;
 
     /// Shows an event to listeners, after the last of its `writes` has stored it as `record`.
-    fn note_stored(&self, publishers_copy: &PackedEvent, writes: &[Group], record: RecordId);
+    fn note_stored(&self, publishers_copy: &Event, writes: &[Group], record: RecordId);
 }
 
 pub trait NamespaceReader: Send {

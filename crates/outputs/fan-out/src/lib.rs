@@ -91,10 +91,11 @@ impl FanOut {
         host: Arc<dyn Host>,
         clock: Arc<dyn Clock>,
         registry: &Registry,
-    ) -> prometheus::Result<Option<Self>> {
+    ) -> prometheus::Result<Self> {
         let behind_seconds = report::register_gauge(registry)?;
-        let log = queues.fan_out().inspect(|_| board.expect_start());
-        Ok(log.map(|log| Self {
+        let log = queues.fan_out();
+        board.expect_start();
+        Ok(Self {
             log_id,
             queues,
             log,
@@ -105,7 +106,7 @@ impl FanOut {
             staged: Semaphore::new(COMMIT_SHARE_BYTES),
             saving: Mutex::default(),
             behind_seconds,
-        }))
+        })
     }
 
     /// Keeps a worker for each Destination that is shared or subscribed to.

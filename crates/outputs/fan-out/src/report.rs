@@ -27,11 +27,9 @@ use api::{
 use base::QueueId;
 use decide::text::clip;
 use delivery::lanes::ORDER_BROKEN;
-use journal::{
-    AppendError,
-    facts::{ForwardProblem, SubscriptionReport},
-};
+use journal::AppendError;
 use ops::{escaped::is_terminal_control, metrics::Registrar};
+use reports::facts::{ForwardProblem, SubscriptionReport};
 
 /// Shortest time between two reports.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -10,7 +10,7 @@ use tracing::warn;
 
 use crate::Name;
 use api::destination::AWAY_FOR;
-use base::{EventWith, Headers, LogId, Millis, Position, QueueId};
+use base::{Event, LogId, Millis, Position, QueueId};
 use decide::forward::owed::{Cause, Certainty, Debt, NamespaceHash, UnreadableNames, debts_of};
 use journal::fan_out::{Cursors, FanOutLog};
 
@@ -118,7 +118,7 @@ impl Roster {
     /// names, and the roster has none for it.
     pub fn debts(
         &self,
-        copy: &EventWith<impl Headers>,
+        copy: &Event,
         position: Position,
     ) -> Option<Result<Vec<Debt>, UnreadableNames>> {
         let unjudged = || {

@@ -1,6 +1,6 @@
 //! Divides a subscriber's records of one event into writes that the journal takes. It does no I/O.
 
-use base::{Group, PackedEvent};
+use base::{Event, Group};
 use decide::forward::records::adjacent_copies;
 
 /// Returns one write, and in front of it one for each copy of a large event that doesn't fit into it.
@@ -15,7 +15,7 @@ pub fn writes_of(mut group: Group) -> Vec<Group> {
     let key = group.event.key;
     let alone = |copy| Group {
         withheld: group.withheld.clone(),
-        ..Group::new(Vec::new(), PackedEvent { key, ..copy })
+        ..Group::new(Vec::new(), Event { key, ..copy })
     };
     let mut writes: Vec<_> = group.copies.drain(..apart).map(alone).collect();
     writes.push(group);

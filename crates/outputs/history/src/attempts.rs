@@ -16,7 +16,7 @@ use crate::{
     store::{CompanionView, FileView, Folder, Reuse},
     teams::{TeamSummary, describe_attempt},
 };
-use base::{Event, EventWith, Headers, Millis};
+use base::{Event, Millis};
 use delivery::attempts::{AttemptLine, accepted_at_of, stored_event_id};
 use ops::admin::history::{Attempt, UserChange};
 
@@ -31,7 +31,7 @@ pub(crate) type EventKey = (Millis, String);
 
 pub(crate) type WebhookIds = BTreeMap<EventKey, BTreeSet<String>>;
 
-pub(crate) fn key_of(event: &EventWith<impl Headers>) -> EventKey {
+pub(crate) fn key_of(event: &Event) -> EventKey {
     (event.accepted_at, stored_event_id(event).to_owned())
 }
 

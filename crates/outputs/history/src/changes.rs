@@ -1,7 +1,7 @@
 //! Notes among an event's attempts who has retried or resent it, since teams can't read the audit log.
 
 use crate::{History, event::to_timestamp};
-use base::{Event, EventWith, Headers, IngestorUid, Millis};
+use base::{Event, IngestorUid, Millis};
 use delivery::attempts::AttemptLine;
 use ops::{admin::history::UserChange, kube::sessions::Scope};
 
@@ -42,7 +42,7 @@ pub(crate) fn change_in(line: &AttemptLine) -> Option<UserChange> {
 
 impl History {
     /// `None`: the event is no copy for a Destination.
-    pub(crate) fn remark_on(&self, copy: &EventWith<impl Headers>) -> Option<Remark> {
+    pub(crate) fn remark_on(&self, copy: &Event) -> Option<Remark> {
         let (ingestor, destination) = copy.ingestor.split_forward_queue()?;
         let line = AttemptLine::begin(copy, destination, 0, self.gateway.clock.now());
         Some(Remark { ingestor, line })

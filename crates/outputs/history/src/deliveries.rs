@@ -14,8 +14,8 @@ use crate::{
 };
 use base::{IngestorUid, Millis, RecordId};
 use decide::forward::owed::RECEIVER_NAME;
-use journal::facts::IngestorState;
 use ops::admin::history::{Delivery, Outcome};
+use reports::facts::IngestorState;
 
 /// Number of attempts to one Destination that an answer has, over all its events. The newest ones are kept.
 const MAX_ATTEMPTS: usize = 512;

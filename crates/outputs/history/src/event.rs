@@ -3,13 +3,11 @@
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use base::{Event, Millis, Position, RecordId};
+use base::{Event, Millis, PackedHeaders, Position, RecordId};
 use decide::{
     forward::{
         header,
-        records::{
-            DESTINATIONS_NOTE, REQUEST_ID_NOTE, WITHHELD_NOTE, adjacent_copies, annotate_packed,
-        },
+        records::{DESTINATIONS_NOTE, REQUEST_ID_NOTE, WITHHELD_NOTE, adjacent_copies},
     },
     names::{EVENT_TYPE_HEADER, MAX_TYPE_CHARS},
 };
@@ -37,34 +35,24 @@ pub struct KeptEvent {
     pub request_id: Option<Box<str>>,
 }
 
-/// Adds the notes to the last of an event's copies, if that is for the history.
-pub fn annotate(copies: &mut [Event], request_id: Option<&str>) {
-    let mut packed: Vec<_> = copies.iter().map(base::packed).collect();
-    annotate_packed(&mut packed, request_id);
-    if let Some((kept, annotated)) = copies.last_mut().zip(packed.last()) {
-        *kept = base::unpacked(annotated);
-    }
-}
-
 pub(crate) fn to_timestamp(at: Millis) -> Timestamp {
     Timestamp::from_millisecond(at.0).unwrap_or_default()
 }
 
 impl KeptEvent {
-    /// Takes the notes out of a copy that [`annotate`] has made.
+    /// Takes the notes out of a copy for the history.
     pub(crate) fn from_copy(id: RecordId, mut event: Event) -> Self {
+        let mut headers: Vec<_> = event.headers.pairs().collect();
         let mut take = |note: &str| {
-            let index = event
-                .headers
-                .iter()
-                .rposition(|(name, _)| **name == *note)?;
-            Some(event.headers.remove(index).1)
+            let index = headers.iter().rposition(|(name, _)| *name == note)?;
+            Some(headers.remove(index).1)
         };
-        let request_id = take(REQUEST_ID_NOTE);
+        let request_id = take(REQUEST_ID_NOTE).map(Box::from);
         let [destinations, withheld] = [DESTINATIONS_NOTE, WITHHELD_NOTE].map(|note| {
             let names = take(note).unwrap_or_default();
             names.split_terminator(',').map(str::to_owned).collect()
         });
+        event.headers = PackedHeaders::new(&headers);
         event.ingestor = event.ingestor.history_owner().unwrap_or(event.ingestor);
         Self {
             id,
@@ -101,7 +89,7 @@ impl KeptEvent {
 
     /// Returns about the bytes that the event takes in memory and in the journal.
     pub(crate) fn size(&self) -> usize {
-        let headers = self.event.headers.iter();
+        let headers = self.event.headers.pairs();
         let headers: usize = headers.map(|(name, value)| name.len() + value.len()).sum();
         headers + self.event.query.len() + self.event.body.len()
     }

@@ -50,11 +50,9 @@ use std::{
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-pub use decide::forward::records::annotate_packed;
-
 pub use self::{
     deliveries::Detail,
-    event::{KeptEvent, annotate},
+    event::KeptEvent,
     routes::{Refusal, routes},
     search::{Found, SearchTurns},
     shared_limit::SharedLimit,
@@ -73,12 +71,9 @@ use base::{
     time::Clock,
 };
 use delivery::attempts::AttemptBuffer;
-use journal::{
-    Journal,
-    facts::{FactSource, HistoryState},
-    forward::ForwardQueues,
-};
+use journal::{Journal, forward::ForwardQueues};
 use ops::{kube::sessions::Scope, queue_requests::QueueRequests};
+use reports::facts::{FactSource, HistoryState};
 
 /// Why a gateway keeps nothing, in statuses and in answers to commands.
 pub const OFF_MESSAGE: &str = "the gateway keeps no history: set the chart's gateway.historyBytes, or the flag --history-bytes";

@@ -54,10 +54,7 @@ pub(crate) async fn waiting_in(
     let times: Vec<_> = keys.iter().map(|(accepted_at, _)| *accepted_at).collect();
     let mut found = Vec::new();
     for position in queues.waiting_accepted_at(queue, &times) {
-        let copies = queues
-            .read_stored(queue, &[position])
-            .await
-            .unwrap_or_default();
+        let copies = queues.read(queue, &[position]).await.unwrap_or_default();
         let read = copies.iter().flatten().map(|it| key_of(&it.event));
         found.extend(read.filter(|key| keys.contains(key)));
     }

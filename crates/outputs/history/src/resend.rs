@@ -11,7 +11,7 @@ use crate::{
     search::{MAX_EVENTS, Step},
 };
 use api::{DecisionSpec, ingestor::Strategy};
-use base::{Event, Group, IngestorUid, LetterId, Origin, SpecDigest, packed};
+use base::{Event, Group, IngestorUid, LetterId, Origin, SpecDigest};
 use decide::{
     forward::{
         self, CompiledQueue,
@@ -19,7 +19,7 @@ use decide::{
     },
     pipeline::WHOLE,
 };
-use journal::{AppendError, appender_of};
+use journal::AppendError;
 use ops::{
     admin::{
         history::{OBSERVATIONS, Progress, ResendAnswer, ResendRequest, parse_run_name},
@@ -94,7 +94,7 @@ impl History {
             )));
         }
         let (answer, copies) = self.copies_of(found, request, target, uid, run).await?;
-        let group = Group::of_all(copies.iter().map(packed).collect());
+        let group = Group::of_all(copies.clone());
         let Some(group) = group.filter(|_| !request.dry_run) else {
             return Ok(answer);
         };
@@ -103,7 +103,7 @@ impl History {
             .map(|it| (&request.selection.ingestor, &it.event_id));
         Access::before_change(user, "resend").log(&resent.collect());
         let remarks: Vec<_> = copies.iter().filter_map(|it| self.remark_on(it)).collect();
-        match appender_of(&self.gateway.journal).append(&group).await {
+        match self.gateway.journal.append(&group, None).await {
             Ok(_) => {
                 // A second run then sees that the team's copy waits.
                 let teams = request
@@ -150,8 +150,7 @@ impl History {
                 let mut copy = recipients
                     .and_then(|it| target.copy(&kept, &it, run.as_deref(), &mut answer.progress));
                 if let (Some(copy), Some(handover)) = (&mut copy, &handover) {
-                    copy.headers
-                        .push((HANDOVER_HEADER.into(), handover.as_str().into()));
+                    copy.headers = copy.headers.with([(HANDOVER_HEADER, handover.as_str())]);
                 }
                 let ids = if copy.is_some() {
                     &mut answer.queued
@@ -249,7 +248,7 @@ impl Target {
         for (_, message) in &copies.errors {
             count_failure(progress, kept, message);
         }
-        let mut copy = base::unpacked(&with_debts(copies.events.first()?, &recipients.teams));
+        let mut copy = with_debts(copies.events.first()?, &recipients.teams);
         copy.origin = replay_of(recipients.letter.unwrap_or(kept.id));
         if let Some(run) = run {
             forward::mark_resent(&mut copy, run);

@@ -389,7 +389,7 @@ impl Store {
     fn try_append(&mut self, uid: &IngestorUid, batch: &Batch) -> io::Result<bool> {
         self.agenda.note_change(uid);
         let folder = self.folder.clone().map_err(io::Error::other)?;
-        let encoded = folder.codec.encode_stored(&batch.events);
+        let encoded = folder.codec.encode(&batch.events);
         if !self.make_room(&folder, Some(uid), encoded.len() as u64)? {
             return Ok(false);
         }

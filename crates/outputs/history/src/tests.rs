@@ -12,23 +12,25 @@ use std::{collections::BTreeMap, io::ErrorKind, sync::Arc, time::Duration};
 use futures::FutureExt as _;
 
 use crate::{
-    Found, KeptEvent, SearchTurns, annotate,
+    Found, KeptEvent, SearchTurns,
     filter::Filter,
     names::FileName,
     search::{Step, Turn, scan},
     store::{Batch, Owner, Store},
 };
 use base::{
-    Event, HISTORY_QUEUE, IngestorUid, LogId, Millis, Origin, PayloadDigest, Position, RecordId,
-    SpecDigest,
+    Event, HISTORY_QUEUE, IngestorUid, LogId, Millis, Origin, PackedHeaders, PayloadDigest,
+    Position, RecordId, SpecDigest,
     disk::Disk,
     testing::{
         clock::ManualClock,
         disk::{Faults, SimDisk},
     },
 };
-use journal::{Tally, facts::HistoryState, wal::history::Codec};
+use decide::forward::records::annotate;
+use journal::{Tally, wal::history::Codec};
 use ops::admin::history::Selection;
+use reports::facts::HistoryState;
 
 const LOG: LogId = LogId(0x7f3a_0c11);
 const START: Millis = Millis(1_800_000_000_000);
@@ -44,7 +46,7 @@ fn turn() -> Turn {
 }
 
 fn stored(event: &Event) -> journal::StoredEvent {
-    journal::StoredEvent::encode(base::packed(event))
+    journal::StoredEvent::encode(event.clone())
 }
 
 fn event(ingestor: &str, body: String, accepted_at: Millis) -> Event {
@@ -57,7 +59,7 @@ fn event(ingestor: &str, body: String, accepted_at: Millis) -> Event {
         accepted_at,
         origin: Origin::Request,
         traceparent: None,
-        headers: vec![("content-type".into(), "application/json".into())],
+        headers: PackedHeaders::new(&[("content-type", "application/json")]),
         query: "".into(),
         body: body.into(),
     }
@@ -594,7 +596,7 @@ fn format_1_opens() {
     };
     annotate(&mut copies, Some("the-request"));
     assert_eq!(
-        Codec::new(42).encode(&[(Position(7), copies[1].clone())]),
+        Codec::new(42).encode(&[(Position(7), stored(&copies[1]))]),
         bytes
     );
     disk.create("format-1-7f3a0c11-000000000000002a", 0)

@@ -11,7 +11,7 @@ use api::{
     },
 };
 use base::Millis;
-use journal::facts::HookReport;
+use reports::facts::HookReport;
 
 /// Number of rounds in a row after which a failure that may pass by itself is reported.
 const ROUNDS: u32 = 3;

@@ -67,11 +67,13 @@ use delivery::attempts::AttemptBuffer;
 pub use delivery::reply::Reply;
 use journal::{
     changes::{ChangeSet, Cursor},
-    facts::{ForwardProblem, ForwardState, ReplyMode},
     forward::ForwardQueues,
-    pace::Paced,
 };
 use ops::last_refusals::Refusal;
+use reports::{
+    facts::{ForwardProblem, ForwardState, ReplyMode},
+    pace::Paced,
+};
 
 /// Says whether a queue's Ingestor still names its Destination.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -276,10 +278,9 @@ impl Forwarder {
             .queues
             .spec(queue)
             .and_then(|it| serde_json::from_str::<QueueSpec>(&it).ok());
-        let (owner, journal) = (queue.split_forward_queue(), self.queues.fan_out());
-        let is_subscribers = owner
-            .zip(journal)
-            .is_some_and(|((uid, _), it)| it.is_subscriber(&uid));
+        let owner = queue.split_forward_queue();
+        let is_subscribers =
+            owner.is_some_and(|(uid, _)| self.queues.fan_out().is_subscriber(&uid));
         let is_plain = spec.is_some_and(|it| it.forward.when.is_none() && it.forward.key.is_none());
         (is_subscribers || !is_plain).then_some(
             "had `when` or `key`, or was a subscriber's, when it was removed: discard its events",

@@ -19,7 +19,7 @@ use self::{
 use crate::pool::{FairPool, Member};
 use api::{condition::Reason, ingestor::hook_reasons::SECRET_UNUSABLE};
 use base::{IngestorUid, LogId, tasks::Tasks, time::Clock};
-use journal::facts::HookReport;
+use reports::facts::HookReport;
 
 /// Wait after a change of the spec or the Secret. All gateways accept a new secret within 2 s, so nothing is refused.
 const START_DELAY: Duration = Duration::from_secs(5);

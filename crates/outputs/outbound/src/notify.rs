@@ -43,8 +43,8 @@ use base::{
     tasks::Tasks,
     time::Clock,
 };
-use journal::outgoing::{Answer, NotSent, SendRequest, Sender};
 use ops::{kube::call, last_refusals::LastRefusals};
+use reports::outgoing::{Answer, NotSent, SendRequest, Sender};
 
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.
 const MAX_REQUESTS: u16 = 1_024;

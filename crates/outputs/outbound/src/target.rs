@@ -32,7 +32,7 @@ use api::{
     drill,
     receiver::ReceiverSpec,
 };
-use journal::outgoing::NotSent;
+use reports::outgoing::NotSent;
 use verify::Descriptor;
 
 /// How long a Destination, its Secret and its connection are used before they are read and the address checked anew.

@@ -15,13 +15,13 @@ use crate::{
 };
 use api::Owner;
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
-use journal::{
-    batch::{Batch, BatchCounts, BatchError},
+use journal::batch::{Batch, BatchCounts, BatchError};
+use ops::kube::accounts::CoreAccount;
+use reports::{
     facts::IngestorState,
     outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
 };
-use ops::kube::accounts::CoreAccount;
 use resources::status::{WriteLimit, WriteTurn};
 
 /// How often a controller checks which loops this core owns. The delay loses no event: the next core resumes.

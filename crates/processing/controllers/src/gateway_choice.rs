@@ -12,7 +12,7 @@ use feed::{Object, SourceError, tails::Line};
 
 use crate::{Context, Gateway, JournalRole, sources::cursor};
 use api::Ingestor;
-use base::{Bucket, IngestorUid, Key, KeyHash, LogId};
+use base::{Bucket, IngestorUid, Key, KeyHash, LogId, PackedHeaders};
 use journal::batch::{Batch, BatchCounts, BatchError, SourceEvent};
 use remote::gateway_ring;
 
@@ -192,18 +192,16 @@ pub(crate) fn object_event(uid: &IngestorUid, object: Object, has_selectors: boo
     } else {
         object.id()
     };
-    let deletion = || (CHANGE_HEADER.into(), "deleted".into());
-    let change = object.gone.then(deletion);
-    let content_type = ("content-type".into(), "application/json".into());
-    let headers = std::iter::once(content_type).chain(change).collect();
-    idempotent_event(uid, id, OBJECT_DEDUP_WINDOW, headers, object.body)
+    let mut headers = vec![("content-type", "application/json")];
+    headers.extend(object.gone.then_some((CHANGE_HEADER, "deleted")));
+    idempotent_event(uid, id, OBJECT_DEDUP_WINDOW, &headers, object.body)
 }
 
 /// Converts an object that a round has listed into an event. With the id of its version alone, a journal would drop it.
 pub(crate) fn round_event(uid: &IngestorUid, object: Object, round: u64) -> SourceEvent {
     let id = format!("{}/round-{round}", object.id());
-    let headers = vec![("content-type".into(), "application/json".into())];
-    idempotent_event(uid, id, OBJECT_DEDUP_WINDOW, headers, object.body)
+    let headers = [("content-type", "application/json")];
+    idempotent_event(uid, id, OBJECT_DEDUP_WINDOW, &headers, object.body)
 }
 
 /// Converts a line of a container's log into an event for the journal.
@@ -211,15 +209,13 @@ pub(crate) fn line_event(uid: &IngestorUid, line: Line) -> SourceEvent {
     let id = line.id();
     let time = cursor::format_nanos(line.position.nanos);
     let mut headers = vec![
-        ("content-type".into(), "text/plain".into()),
-        ("pod".into(), line.pod),
-        ("container".into(), line.container.name),
-        ("time".into(), time.into()),
+        ("content-type", "text/plain"),
+        ("pod", &line.pod),
+        ("container", &line.container.name),
+        ("time", &time),
     ];
-    if line.is_truncated {
-        headers.push(("cut".into(), "true".into()));
-    }
-    idempotent_event(uid, id, LINE_DEDUP_WINDOW, headers, line.text)
+    headers.extend(line.is_truncated.then_some(("cut", "true")));
+    idempotent_event(uid, id, LINE_DEDUP_WINDOW, &headers, line.text)
 }
 
 /// Builds an event with an idempotency key, by which a journal drops repeats within `dedup_window`.
@@ -227,7 +223,7 @@ fn idempotent_event(
     uid: &IngestorUid,
     id: String,
     dedup_window: Duration,
-    headers: Vec<(Box<str>, Box<str>)>,
+    headers: &[(&str, &str)],
     body: Bytes,
 ) -> SourceEvent {
     let digest = names::digest(&[uid.0.as_bytes(), id.as_bytes()]);
@@ -240,7 +236,7 @@ fn idempotent_event(
             named: false,
         },
         id: id.into(),
-        headers,
+        headers: PackedHeaders::new(headers),
         body,
     }
 }

@@ -13,8 +13,8 @@ use controllers::{
     Context, Gateway, JournalRole, Ownership, RecentGateway, destinations, remediation, sessions,
     sources,
 };
-use journal::{
-    batch::{Batch, BatchCounts, BatchError},
+use journal::batch::{Batch, BatchCounts, BatchError};
+use reports::{
     facts::IngestorState,
     outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},
@@ -129,10 +129,10 @@ impl Gateway for GatewayJournal {
     }
 
     fn send(&self, sending: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
-        self.intake.send(sending)
+        self.deliveries.send(sending)
     }
 
     fn pace(&self, request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
-        self.intake.pace(request)
+        self.deliveries.pace(request)
     }
 }

@@ -20,10 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use base::{Bucket, LogId, time::Clock};
 use controllers::JournalRole;
-use journal::{
-    Parts, Source, Subscription,
-    port::{IngestorStates, Intake, Queues},
-};
+use journal::{Subscription, port::Intake};
+use reports::{Deliveries, IngestorStates, Queues, Source};
 
 use self::{
     budget::{ReadBudget, SharedBudgets},
@@ -53,6 +51,7 @@ pub(super) struct GatewayJournal {
     /// State of the gateway's endpoints, and the counts of its events.
     pub(super) states: Arc<dyn IngestorStates>,
     pub(super) intake: Arc<dyn Intake>,
+    pub(super) deliveries: Arc<dyn Deliveries>,
     pub(super) role: RoleSource,
     pub(super) budget: Arc<ReadBudget>,
     /// Cancelled when this core stops using the journal, or stops itself.
@@ -106,13 +105,12 @@ impl GatewayJournal {
     ) -> Self {
         let id = source.log();
         let budget = journals.budgets.for_journal((role.0)());
-        // `Parts` is an adapter that implements three traits (`queues`, `states`, `intake`) on the one connection.
-        let parts = Arc::new(Parts(source));
         Self {
             id,
-            queues: Arc::<Parts<_>>::clone(&parts),
-            states: Arc::<Parts<_>>::clone(&parts),
-            intake: parts,
+            queues: Arc::<dyn Source>::clone(&source),
+            states: Arc::<dyn Source>::clone(&source),
+            intake: Arc::<dyn Source>::clone(&source),
+            deliveries: source,
             role,
             budget,
             detached: stop.child_token(),

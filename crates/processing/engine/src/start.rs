@@ -29,11 +29,11 @@ use crate::retention;
 use api::ingestor::{Followers, Missing, followers};
 use base::{Bucket, Epoch, Holder, LogId, tasks::Tasks, time::Clock};
 use controllers::Context;
-use journal::Source;
 use ops::{
     admin::fleet::StoredObservations,
     ready::{Gate, Readiness},
 };
+use reports::Source;
 use resources::observation_limit::DecisionLease;
 
 use super::{

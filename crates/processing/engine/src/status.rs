@@ -48,12 +48,10 @@ use controllers::{
     kstatus,
     sources::SourceState,
 };
-use journal::{
-    Tally,
-    facts::{IngestorState, Refusal, SecretState},
-};
+use journal::Tally;
 use ops::kube::accounts::CoreAccount;
 use pacing::account::Truncations;
+use reports::facts::{IngestorState, Refusal, SecretState};
 
 /// Facts from which the status of an Ingestor is computed.
 #[derive(Clone, Debug)]

@@ -11,7 +11,7 @@ use crate::telemetry::{
     TRACES,
     context::{format_traceparent, set_parent},
 };
-use base::{Headers as _, PackedEvent};
+use base::Event;
 
 const TRACEPARENT_HEADER: &str = "traceparent";
 
@@ -23,7 +23,7 @@ impl DeliverySpan {
     /// Starts a child of the span in the copy's header `traceparent`, and puts the child into that header.
     /// `None`: there is no collector or the trace isn't sampled, and the header is unchanged.
     #[must_use]
-    pub fn start(copy: &mut PackedEvent) -> Option<Self> {
+    pub fn start(copy: &mut Event) -> Option<Self> {
         let span = info_span!(target: TRACES, parent: None, "deliver", otel.kind = "client");
         if span.is_disabled() {
             return None;

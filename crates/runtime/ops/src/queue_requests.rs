@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use base::{Millis, Position, QueueId, quote::Quote};
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// A task that is being replaced reads no request for two seconds.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);

@@ -8,7 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use base::{Event, IngestorUid, Millis, PackedEvent, QueueId, Record, packed, unpacked};
+use base::{Event, IngestorUid, Millis, QueueId, Record};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
@@ -97,17 +97,11 @@ impl Recent {
     /// whether the copy has the payload.
     #[must_use]
     pub fn copy(&self, event: &Event) -> Option<(Event, bool)> {
-        self.copy_packed(&packed(event))
-    }
-
-    /// Like [`Recent::copy`], for the form that a gateway has.
-    #[must_use]
-    pub fn copy_packed(&self, event: &PackedEvent) -> Option<(Event, bool)> {
         if !self.is_on() || !self.store.lock().take_copy_budget(event) {
             return None;
         }
         let has_payload = event.body.len() <= MAX_PAYLOAD_BYTES;
-        // The body may be a slice of a larger buffer. A clone would keep that whole buffer in memory.
+        // Body and headers may be slices of a larger buffer. A clone would keep that whole buffer in memory.
         let body = if has_payload {
             Bytes::copy_from_slice(&event.body)
         } else {
@@ -115,7 +109,7 @@ impl Recent {
         };
         let copy = Event {
             body,
-            ..unpacked(event)
+            ..event.with_headers(event.headers.detached())
         };
         Some((copy, has_payload))
     }
@@ -146,7 +140,7 @@ impl Recent {
 impl EventStore {
     /// Counts an event against the limit of copies per second, and returns whether it may be copied for the web page.
     /// An Ingestor's first event of each second always may.
-    fn take_copy_budget(&mut self, event: &PackedEvent) -> bool {
+    fn take_copy_budget(&mut self, event: &Event) -> bool {
         let second = event.accepted_at.0.div_euclid(1_000);
         let events = self.by_ingestor.get(&event.ingestor);
         let is_first_this_second = events.is_none_or(|events| events.newest_second != second);

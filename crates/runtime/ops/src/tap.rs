@@ -190,7 +190,7 @@ impl Tap {
 
 /// Returns the bytes of memory that an event takes, with 1,024 for its identifiers and what is kept beside it.
 pub(crate) fn size_of_event(event: &Event) -> usize {
-    let headers = event.headers.iter();
+    let headers = event.headers.pairs();
     let headers: usize = headers
         .map(|(name, value)| name.len() + value.len() + 32)
         .sum();
@@ -199,7 +199,7 @@ pub(crate) fn size_of_event(event: &Event) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use base::{LogId, Origin, PayloadDigest, Position, RecordId, SpecDigest};
+    use base::{LogId, Origin, PackedHeaders, PayloadDigest, Position, RecordId, SpecDigest};
 
     use super::*;
 
@@ -215,7 +215,7 @@ mod tests {
             accepted_at: Millis(now),
             origin: Origin::Request,
             traceparent: None,
-            headers: Vec::new(),
+            headers: PackedHeaders::default(),
             query: Box::default(),
             body: vec![0; bytes].into(),
         };

@@ -1,11 +1,10 @@
 //! Defines how a gateway stores an event in the journal, and the results of that.
 
-use std::{fmt, sync::Arc};
+use std::sync::Arc;
 
 use futures::future::BoxFuture;
 
-use crate::CompressedBody;
-use base::{Group, RecordId, SpecDigest};
+use base::{RecordId, SpecDigest};
 
 /// Result of storing an event in the journal by [`Log::append`](crate::port::Log::append).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,19 +52,3 @@ pub struct EarlierDelivery {
 }
 
 pub type Appending = BoxFuture<'static, Result<Appended, AppendError>>;
-
-/// The way by which gateways store events. [`appender_of`](crate::appender_of) returns that of any journal.
-pub trait Appender: Send + Sync + fmt::Debug + 'static {
-    /// Stores a group durably. The event may become durable even if the future is dropped.
-    fn append(&self, group: &Group) -> Appending;
-
-    /// Returns whether the journal compresses the bodies of copies, so that a [`CompressedBody`] saves it that work.
-    fn compresses_bodies(&self) -> bool {
-        false
-    }
-
-    /// Stores a group as [`Self::append`] does. Copies that have the plain bytes of `body` aren't compressed again.
-    fn append_compressed(&self, group: &Group, _body: &CompressedBody) -> Appending {
-        self.append(group)
-    }
-}

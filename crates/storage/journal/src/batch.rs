@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::{AppendError, Fenced};
-use base::{Epoch, Holder, IngestorUid, Key, Millis};
+use base::{Epoch, Holder, IngestorUid, Key, Millis, PackedHeaders};
 
 /// Events from one Ingestor's source inside the cluster, in their order, which a core sends to a gateway's journal.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub struct SourceEvent {
     /// Idempotency key. The payload isn't compared: an API server may serialize one object version in several ways.
     pub key: Key,
     /// Header names in lower case with their values, as in [`Event::headers`](base::Event::headers).
-    pub headers: Vec<(Box<str>, Box<str>)>,
+    pub headers: PackedHeaders,
     pub body: Bytes,
 }
 

@@ -1,7 +1,7 @@
-//! Defines the test cases that every implementation of the journal must pass, grouped by the traits in `port`.
+//! Defines the test cases that the journal must pass on every disk, and over the network.
 //!
 //! A case opens a journal on the given storage, may cut the power and reopen it, and panics where the journal breaks
-//! what `port` promises. The cases of a log need no more than a log.
+//! what `port` promises.
 
 #![expect(
     clippy::unwrap_used,
@@ -30,18 +30,15 @@ use std::{fmt, num::NonZeroU32, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::watch;
 
 use self::bench::Bench;
 use super::{
-    AppendError, Appended, Claim, EventOutcome, FetchLimit, ItemCounts, Journal, Local,
-    OutcomeKind, Parts, Source, Subscription,
-    facts::{FactSource, IngestorState},
-    port::Log,
+    AppendError, Appended, Claim, EventOutcome, FetchLimit, ItemCounts, Journal, OutcomeKind,
+    Subscription, port::Intake,
 };
 use base::{
-    Event, IngestorUid, Key, KeyHash, Record, RecordId, SpecDigest, testing::clock::ManualClock,
-    with_defaults,
+    Epoch, Event, Holder, IngestorUid, Key, KeyHash, Record, RecordId, SpecDigest,
+    testing::clock::ManualClock, with_defaults,
 };
 
 with_defaults! {
@@ -71,176 +68,101 @@ pub trait Storage: Send + Sync + fmt::Debug {
     /// Returns the clock of the journals that this storage opens.
     fn clock(&self) -> &ManualClock;
 
-    /// Returns the open journal through the interface by which cores read it.
-    fn source(&self, journal: Arc<dyn Journal>) -> BoxFuture<'_, Arc<dyn Source>> {
-        let source = Local::new(journal, Arc::new(Nothing::default()));
-        Box::pin(async move { Arc::new(source) as Arc<dyn Source> })
+    /// Returns the way by which cores reach the open journal. [`direct`] is the one within a process.
+    fn access(&self, journal: Arc<dyn Journal>) -> BoxFuture<'_, Access>;
+}
+
+/// The calls of a core that may cross a network.
+#[derive(Debug)]
+pub struct Access {
+    pub subscriptions: Box<dyn Subscriptions>,
+    pub intake: Arc<dyn Intake>,
+    /// Over a network, cores can't tell a closed journal from one that is unreachable for a while, and the cases
+    /// expect the error `Unreachable` instead of `Closing`.
+    pub is_remote: bool,
+}
+
+/// The methods of [`Log`](crate::port::Log) for cores, as calls that may wait.
+pub trait Subscriptions: Send + Sync + fmt::Debug {
+    fn open(&self, holder: Holder) -> BoxFuture<'_, Arc<dyn Subscription>>;
+    fn highest_epoch(&self) -> BoxFuture<'_, Epoch>;
+}
+
+#[derive(Debug)]
+struct Direct(Arc<dyn Journal>);
+
+impl Subscriptions for Direct {
+    fn open(&self, holder: Holder) -> BoxFuture<'_, Arc<dyn Subscription>> {
+        Box::pin(async { self.0.subscribe(holder).unwrap() })
     }
 
-    /// Returns whether cores reach the journal over a network. They then can't tell a closed journal from one that is
-    /// unreachable for a while, and the cases expect the error `Unreachable` instead of `Closing`.
-    fn is_remote(&self) -> bool {
-        false
+    fn highest_epoch(&self) -> BoxFuture<'_, Epoch> {
+        Box::pin(async { self.0.highest_epoch() })
     }
 }
 
-/// Like [`Storage`], but for a [`Log`] alone.
-pub trait LogStorage: Send + Sync + fmt::Debug {
-    fn open(&self, limits: Limits) -> Arc<dyn Log>;
-    fn cut_power(&self);
-    fn clock(&self) -> &ManualClock;
-}
-
-/// Storage on which a case runs: that of a complete journal, or that of a bare [`Log`].
-#[derive(Clone, Copy, Debug)]
-enum Subject<'a> {
-    Journal(&'a dyn Storage),
-    Log(&'a dyn LogStorage),
-}
-
-impl<'a> Subject<'a> {
-    fn open(self, limits: Limits) -> (Arc<dyn Log>, Option<Arc<dyn Journal>>) {
-        match self {
-            Self::Journal(storage) => {
-                let journal = storage.open(limits);
-                (Arc::new(Parts(Arc::clone(&journal))), Some(journal))
-            }
-            Self::Log(storage) => (storage.open(limits), None),
+/// Returns the access of a core in the journal's own process.
+#[must_use]
+pub fn direct(journal: Arc<dyn Journal>) -> BoxFuture<'static, Access> {
+    Box::pin(async {
+        Access {
+            subscriptions: Box::new(Direct(Arc::clone(&journal))),
+            intake: journal,
+            is_remote: false,
         }
-    }
-
-    fn cut_power(self) {
-        match self {
-            Self::Journal(storage) => storage.cut_power(),
-            Self::Log(storage) => storage.cut_power(),
-        }
-    }
-
-    fn clock(self) -> &'a ManualClock {
-        match self {
-            Self::Journal(storage) => storage.clock(),
-            Self::Log(storage) => storage.clock(),
-        }
-    }
-
-    fn is_remote(self) -> bool {
-        matches!(self, Self::Journal(storage) if storage.is_remote())
-    }
-}
-
-/// A [`FactSource`] for tests that knows no Ingestor.
-#[derive(Debug, Default)]
-pub struct Nothing {
-    changes: watch::Sender<u64>,
-}
-
-impl FactSource for Nothing {
-    fn facts(&self, _: &IngestorUid) -> Option<IngestorState> {
-        None
-    }
-
-    fn all(&self) -> Vec<(IngestorUid, IngestorState)> {
-        Vec::new()
-    }
-
-    fn changes(&self) -> watch::Receiver<u64> {
-        self.changes.subscribe()
-    }
+    })
 }
 
 pub type Case = for<'a> fn(&'a dyn Storage) -> BoxFuture<'a, ()>;
-pub type LogCase = for<'a> fn(&'a dyn LogStorage) -> BoxFuture<'a, ()>;
 
-/// Builds a table of named test cases. `$subject` says whether they test a whole journal or only its [`Log`].
+/// Builds a table of named test cases.
 macro_rules! cases {
-    ($subject:path: $($module:ident: $($case:ident)*;)*) => {
-        &[$($(
-            (stringify!($case), |storage| Box::pin($module::$case($subject(storage)))),
-        )*)*]
+    ($($module:ident: $($case:ident)*;)*) => {
+        &[$($((stringify!($case), |storage| Box::pin($module::$case(storage))),)*)*]
     };
 }
 
-macro_rules! log_cases {
-    ($subject:path) => {
-        cases! { $subject:
-            order:
-                an_append_survives_a_power_cut
-                headers_given_apart_are_those_of_the_event
-                records_come_in_order_also_again
-                a_stalled_queue_delays_no_other
-                a_fetch_is_bounded
-                ready_names_each_queue_with_news_once
-                specs_are_kept_as_long_as_a_record_needs_them;
-            ends:
-                a_second_subscriber_fences_the_first
-                epochs_never_fall
-                who_waits_hears_of_the_end
-                a_deleted_ingestors_backlog_is_finished;
-            claims:
-                a_claim_may_be_refused_in_part
-                a_bucket_is_released_and_claimed_again
-                an_epoch_rises_while_commits_are_in_flight
-                one_bucket_is_fenced_and_the_others_flow
-                claims_survive_a_restart
-                another_claims_after_a_crash;
-            keys:
-                a_repeated_delivery_is_a_replay
-                of_two_at_the_same_moment_one_is_written
-                a_key_is_forgotten_after_its_window
-                the_oldest_keys_of_the_largest_holder_leave;
-            limits:
-                a_full_journal_refuses_and_recovers
-                a_record_too_large_is_refused
-                a_closed_journal_refuses;
-        }
-    };
-}
-
-/// Test cases that every implementation of [`Log`] must pass.
-pub const LOG: &[(&str, LogCase)] = log_cases!(Subject::Log);
-
-const LOG_OF_A_JOURNAL: &[(&str, Case)] = log_cases!(Subject::Journal);
-
-/// Test cases that every implementation of [`Endpoints`](crate::port::Endpoints) must pass.
-pub const ENDPOINTS: &[(&str, Case)] = cases! { Subject::Journal:
-    ends: an_end_is_counted_once;
-    limits: a_full_share_closes_one_ingestor;
-};
-
-/// Test cases that every implementation of [`Intake`](crate::port::Intake) must pass.
-pub const INTAKE: &[(&str, Case)] = cases! { Subject::Journal:
+pub const CASES: &[(&str, Case)] = cases! {
+    order:
+        an_append_survives_a_power_cut
+        records_come_in_order_also_again
+        a_stalled_queue_delays_no_other
+        a_fetch_is_bounded
+        ready_names_each_queue_with_news_once
+        specs_are_kept_as_long_as_a_record_needs_them;
+    ends:
+        an_end_is_counted_once
+        a_second_subscriber_fences_the_first
+        epochs_never_fall
+        who_waits_hears_of_the_end
+        a_deleted_ingestors_backlog_is_finished;
+    claims:
+        a_claim_may_be_refused_in_part
+        a_bucket_is_released_and_claimed_again
+        an_epoch_rises_while_commits_are_in_flight
+        one_bucket_is_fenced_and_the_others_flow
+        claims_survive_a_restart
+        another_claims_after_a_crash;
+    keys:
+        a_repeated_delivery_is_a_replay
+        of_two_at_the_same_moment_one_is_written
+        a_key_is_forgotten_after_its_window
+        the_oldest_keys_of_the_largest_holder_leave;
+    limits:
+        a_full_share_closes_one_ingestor
+        a_full_journal_refuses_and_recovers
+        a_record_too_large_is_refused
+        a_closed_journal_refuses;
     batches:
         events_of_a_source_are_known_when_they_come_again
         a_core_that_was_replaced_appends_nothing
         what_no_record_can_hold_is_left_out_of_a_batch;
-};
-
-/// Test cases for the dead letters of a journal, which every implementation must pass.
-pub const LETTERS: &[(&str, Case)] = cases! { Subject::Journal:
     letters:
         a_dead_letter_holds_the_event_whole
         a_dead_letter_is_replayed_once
         what_is_open_of_a_record_is_told_through_all_replays
         failed_events_outlast_time_and_the_room_for_others;
 };
-
-pub const CASES: &[(&str, Case)] = &concat::<
-    { LOG_OF_A_JOURNAL.len() + ENDPOINTS.len() + INTAKE.len() + LETTERS.len() },
->([LOG_OF_A_JOURNAL, ENDPOINTS, INTAKE, LETTERS]);
-
-const fn concat<const N: usize>(parts: [&[(&'static str, Case)]; 4]) -> [(&'static str, Case); N] {
-    let mut all = [parts[0][0]; N];
-    let (mut part, mut index, mut next) = (0, 0, 0);
-    while part < parts.len() {
-        if index == parts[part].len() {
-            (part, index) = (part + 1, 0);
-        } else {
-            all[next] = parts[part][index];
-            (index, next) = (index + 1, next + 1);
-        }
-    }
-    all
-}
 
 type AppendResult = Result<Appended, AppendError>;
 

@@ -34,9 +34,6 @@ pub trait ErasableLog: Send + Sync + fmt::Debug {
 }
 
 /// Keeps erasures away from a queue's namespace. Whoever copies events holds it from the read until the append is durable.
-pub async fn hold_off(
-    queues: &dyn ForwardQueues,
-    queue: &QueueId,
-) -> Option<OwnedRwLockReadGuard<()>> {
-    Some(queues.erasure()?.share_lock(queue).await)
+pub async fn hold_off(queues: &dyn ForwardQueues, queue: &QueueId) -> OwnedRwLockReadGuard<()> {
+    queues.erasure().share_lock(queue).await
 }

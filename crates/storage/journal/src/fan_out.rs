@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt, io, sync::Weak, time::Duration};
 use futures::future::BoxFuture;
 
 use crate::AppendError;
-use base::{Group, IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId};
+use base::{Event, Group, IngestorUid, Millis, Position, QueueId, RecordId};
 
 /// Number of idempotency keys that a journal remembers for a subscriber, so that 100 teams don't evict the keys of
 /// other Ingestors.
@@ -36,11 +36,7 @@ pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
 
     /// Replaces the event that waits at a position durably by one that differs only in its headers. It does nothing if
     /// the event has left. The caller holds off erasures from its read until this ends.
-    fn amend(
-        &self,
-        position: Position,
-        event: PackedEvent,
-    ) -> BoxFuture<'_, Result<(), AppendError>>;
+    fn amend(&self, position: Position, event: Event) -> BoxFuture<'_, Result<(), AppendError>>;
 
     /// Returns whether an Ingestor's last spec was that of a subscriber.
     fn is_subscriber(&self, ingestor: &IngestorUid) -> bool;

@@ -5,19 +5,15 @@
 
 use std::{fmt, num::NonZeroUsize, sync::Arc, time::Duration};
 
-use futures::{FutureExt as _, future::BoxFuture};
+use futures::future::BoxFuture;
 
 use crate::{
     LetterSummary, StoredEvent, SubscriptionError, Tally,
     changes::{ChangeSet, Cursor},
-    compat::adapter,
     erasure::ErasableLog,
     fan_out::FanOutLog,
 };
-use base::{
-    Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, locks::FairGuard,
-    packed,
-};
+use base::{IngestorUid, Letter, LetterId, Millis, Position, QueueId, locks::FairGuard};
 
 /// Longest time for which the record of a delivery waits to share a commit. With the commit's own time, that is 1 s. It
 /// is shorter than the store's wait with the history's files, so that both leave together.
@@ -33,7 +29,6 @@ pub struct QueuedCopy {
 
 /// The dead letters of one Ingestor or forward queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct LetterCounts {
     /// Number of events that have a dead letter which nobody has replayed.
     pub unreplayed: u64,
@@ -63,7 +58,6 @@ impl LetterCounts {
 
 /// Dead letters that were removed before their time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RemovedLetters {
     /// Number of those that nobody had replayed.
     pub count: u64,
@@ -73,7 +67,6 @@ pub struct RemovedLetters {
 
 /// Counts the events and dead letters that one call of [`ForwardQueues::discard`] has removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Discarded {
     pub events: u64,
     /// Number of dead letters that nobody had replayed.
@@ -92,30 +85,18 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     fn tallies(&self) -> Vec<(QueueId, Tally)>;
 
     /// Like [`Self::tallies`], for the queues of one Ingestor.
-    fn tallies_of(&self, ingestor: &IngestorUid) -> Vec<(QueueId, Tally)> {
-        let mut all = self.tallies();
-        all.retain(|(queue, _)| {
-            queue
-                .split_forward_queue()
-                .is_some_and(|(owner, _)| owner == *ingestor)
-        });
-        all
-    }
+    fn tallies_of(&self, ingestor: &IngestorUid) -> Vec<(QueueId, Tally)>;
 
     /// Returns the next cursor, and the Ingestors whose counts, specs or queues may have changed since `cursor`. One
     /// may be named several times.
-    fn changed_since(&self, _cursor: Cursor) -> (Cursor, ChangeSet<IngestorUid>) {
-        (Cursor::default(), ChangeSet::All)
-    }
+    fn changed_since(&self, cursor: Cursor) -> (Cursor, ChangeSet<IngestorUid>);
 
     /// Returns the spec that a queue or an Ingestor had last. It stays while there are events or dead letters.
     fn spec(&self, queue: &QueueId) -> Option<Arc<str>>;
 
     /// Returns the last spec of a deleted Ingestor's queue, and those of its waiting events. After a compaction and a
     /// restart, the journal can't tell which of them was the last.
-    fn specs(&self, queue: &QueueId) -> Vec<Arc<str>> {
-        self.spec(queue).into_iter().collect()
-    }
+    fn specs(&self, queue: &QueueId) -> Vec<Arc<str>>;
 
     /// Waits until queues get new events, and returns them. Each handle of the queues is told on its own.
     fn ready(&self) -> BoxFuture<'_, Result<Vec<QueueId>, SubscriptionError>>;
@@ -131,28 +112,7 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         &'a self,
         queue: &'a QueueId,
         positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<Event>>, SubscriptionError>>;
-
-    /// Reads events like [`ForwardQueues::read`], without a copy of each header.
-    fn read_packed<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<PackedEvent>>, SubscriptionError>> {
-        Box::pin(async move {
-            let events = self.read(queue, positions).await?;
-            Ok(events.iter().map(|it| it.as_ref().map(packed)).collect())
-        })
-    }
-
-    /// Reads events like [`ForwardQueues::read`], each with its entry. Gateways read only this way.
-    fn read_stored<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
-        adapter::read_stored(self, queue, positions).boxed()
-    }
+    ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>>;
 
     /// Stores durably that these events were sent.
     fn mark_sent<'a>(
@@ -166,41 +126,28 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         &'a self,
         queue: &'a QueueId,
         positions: &'a [Position],
-        _deferral: Duration,
-    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
-        self.mark_sent(queue, positions)
-    }
+        deferral: Duration,
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>>;
 
     /// Stores durably that another journal has taken these events. They count as `deduplicated`, which no other copy
     /// does, so that nobody takes them for delivered.
     fn mark_moved<'a>(
         &'a self,
-        _queue: &'a QueueId,
-        _positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<(), SubscriptionError>> {
-        let why = "this journal can't give events away";
-        async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
-    }
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<(), SubscriptionError>>;
 
-    /// Returns the part of the journal that takes events for subscribers. `None`: it has none.
-    fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
-        None
-    }
+    /// Returns the part of the journal that takes events for subscribers.
+    fn fan_out(&self) -> Arc<dyn FanOutLog>;
 
-    /// `None`: this journal can't erase events.
-    fn erasure(&self) -> Option<&dyn ErasableLog> {
-        None
-    }
+    /// Returns the part of the journal that erases chosen events.
+    fn erasure(&self) -> &dyn ErasableLog;
 
     /// Returns whether somebody waits for the outcome of this copy, as a sender does with `response.after`.
-    fn is_awaited(&self, _position: Position) -> bool {
-        false
-    }
+    fn is_awaited(&self, position: Position) -> bool;
 
     /// Ends the deferral of the marks of all queues at once. The future ends with their commit, and may be dropped.
-    fn commit_deferred(&self) -> BoxFuture<'static, ()> {
-        async {}.boxed()
-    }
+    fn commit_deferred(&self) -> BoxFuture<'static, ()>;
 
     /// Turns a copy into a dead letter. Returns false if it was discarded, or stays queued since there is no room for
     /// that.
@@ -215,146 +162,96 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     /// event has none that nobody has replayed.
     fn cancel_letter<'a>(
         &'a self,
-        _position: Position,
-        _remark: &'a str,
-    ) -> BoxFuture<'a, Result<bool, SubscriptionError>> {
-        let why = "this journal can't cancel dead letters";
-        async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
-    }
+        position: Position,
+        remark: &'a str,
+    ) -> BoxFuture<'a, Result<bool, SubscriptionError>>;
 
     /// Returns whether [`ForwardQueues::give_up`] would leave this copy queued for lack of room.
-    fn lacks_room_for_letter(
-        &self,
-        _queue: &QueueId,
-        _position: Position,
-        _letter: &Letter,
-    ) -> bool {
-        false
-    }
+    fn lacks_room_for_letter(&self, queue: &QueueId, position: Position, letter: &Letter) -> bool;
 
     /// Waits until the queue's namespace may add a large write of its own to the journal's next commit, as the history
     /// does. The turn must be kept until that commit is durable. `None`: this journal has no such turns.
-    fn wait_for_large_turn<'a>(&'a self, _queue: &'a QueueId) -> BoxFuture<'a, Option<FairGuard>> {
-        async { None }.boxed()
-    }
+    fn wait_for_large_turn<'a>(&'a self, queue: &'a QueueId) -> BoxFuture<'a, Option<FairGuard>>;
 
     /// Returns whether a waiting copy was queued by a replay or a resend.
-    fn is_replay(&self, _queue: &QueueId, _position: Position) -> bool {
-        false
-    }
+    fn is_replay(&self, queue: &QueueId, position: Position) -> bool;
 
     /// Returns when the copy that [`ForwardQueues::oldest_after`] finds was accepted from its sender.
-    fn accepted_at_after(&self, _queue: &QueueId, _after: Option<Position>) -> Option<Millis> {
-        None
-    }
+    fn accepted_at_after(&self, queue: &QueueId, after: Option<Position>) -> Option<Millis>;
 
     /// Returns the waiting copies that were accepted at one of these sorted times. It looks at the whole queue.
-    fn waiting_accepted_at(&self, _queue: &QueueId, _times: &[Millis]) -> Vec<Position> {
-        Vec::new()
-    }
+    fn waiting_accepted_at(&self, queue: &QueueId, times: &[Millis]) -> Vec<Position>;
 
     /// Returns when the waiting events of a queue or an Ingestor were accepted. `None`: there are more than `limit`.
-    fn waiting_times(&self, _queue: &QueueId, _limit: usize) -> Option<Vec<Millis>> {
-        None
-    }
+    fn waiting_times(&self, queue: &QueueId, limit: usize) -> Option<Vec<Millis>>;
 
     /// Returns the unreplayed dead letters of queues or Ingestors with their events' times, without reading from disk.
-    fn unreplayed_letters(&self, _queues: &[QueueId]) -> Vec<(Millis, LetterId)> {
-        Vec::new()
-    }
+    fn unreplayed_letters(&self, queues: &[QueueId]) -> Vec<(Millis, LetterId)>;
 
     /// Returns the unhandled dead letters that may be those of a repeated event's copies: they are of its Ingestor and
     /// of its millisecond. `own` is the event's first record.
     fn unhandled_copies(&self, own: Position) -> Vec<LetterId>;
 
     /// Returns whether all dead letters of the event at a position were replayed. `None`: it has none.
-    fn is_replayed(&self, _position: Position) -> Option<bool> {
-        None
-    }
+    fn is_replayed(&self, position: Position) -> Option<bool>;
 
     /// Returns the position of the newest event that waits or has a dead letter.
-    fn highest_position(&self) -> Position {
-        Position::default()
-    }
+    fn highest_position(&self) -> Position;
 
     /// Returns the counts of each Ingestor and queue that has unreplayed dead letters, or from which some were removed.
-    fn letter_counts(&self) -> Vec<(IngestorUid, LetterCounts)> {
-        Vec::new()
-    }
+    fn letter_counts(&self) -> Vec<(IngestorUid, LetterCounts)>;
 
     /// Returns the Ingestors that have lost ids of deliveries for lack of room, at or after this time.
-    fn evicted_ids_since(&self, _since: Millis) -> Vec<IngestorUid> {
-        Vec::new()
-    }
+    fn evicted_ids_since(&self, since: Millis) -> Vec<IngestorUid>;
 
     /// Returns the Ingestor or queue that has a dead letter, without reading from disk.
-    fn letter_owner(&self, _id: LetterId) -> Option<IngestorUid> {
-        None
-    }
+    fn letter_owner(&self, id: LetterId) -> Option<IngestorUid>;
 
     /// Lists dead letters as [`Letters::letters`](crate::port::Letters::letters) does, but reads only those of the
     /// wanted Ingestors and queues, and leaves out events that were accepted before a time.
     fn letters_of(
         &self,
-        _is_wanted: OwnerFilter,
-        _accepted_since: Millis,
-        _after: Option<LetterId>,
-        _limit: usize,
-    ) -> BoxFuture<'_, Vec<LetterSummary>> {
-        async { Vec::new() }.boxed()
-    }
+        is_wanted: OwnerFilter,
+        accepted_since: Millis,
+        after: Option<LetterId>,
+        limit: usize,
+    ) -> BoxFuture<'_, Vec<LetterSummary>>;
 
     /// Makes the removals that [`ForwardQueues::letter_counts`] reports durable. It costs nothing if none is new.
-    fn save_letter_counts(&self) -> BoxFuture<'_, Result<(), SubscriptionError>> {
-        async { Ok(()) }.boxed()
-    }
+    fn save_letter_counts(&self) -> BoxFuture<'_, Result<(), SubscriptionError>>;
 
     /// Divides the room that other events leave among all queues that may drop theirs. Until the next call on this
     /// handle, that limits the parts of [`ForwardQueues::drop_oldest`].
-    fn divide_spare_room(&self, _dropping: &[QueueId]) {}
+    fn divide_spare_room(&self, dropping: &[QueueId]);
 
     /// Returns whether [`ForwardQueues::drop_oldest`] would remove anything.
-    fn exceeds_part(&self, _queue: &QueueId, _parts: NonZeroUsize) -> bool {
-        false
-    }
+    fn exceeds_part(&self, queue: &QueueId, parts: NonZeroUsize) -> bool;
 
     /// Removes a bounded number of a queue's oldest events, but never its newest, until it fits into its part. Half of
     /// the Ingestor's share is divided into `parts`. Its dead letters go first. Returns the number of waiting events.
     fn drop_oldest<'a>(
         &'a self,
-        _queue: &'a QueueId,
-        _parts: NonZeroUsize,
-    ) -> BoxFuture<'a, Result<u64, SubscriptionError>> {
-        async { Ok(0) }.boxed()
-    }
+        queue: &'a QueueId,
+        parts: NonZeroUsize,
+    ) -> BoxFuture<'a, Result<u64, SubscriptionError>>;
 
     /// Removes a bounded number of a queue's events up to a position, and after the last one its dead letters.
     fn discard<'a>(
         &'a self,
-        _queue: &'a QueueId,
-        _up_to: Position,
-    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
-        let why = "this journal can't discard events";
-        async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
-    }
+        queue: &'a QueueId,
+        up_to: Position,
+    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>>;
 
     /// Returns the number of a queue's dead letters that were replayed. They keep their payloads until they expire.
-    fn replayed_letter_count(&self, _queue: &QueueId) -> u64 {
-        0
-    }
+    fn replayed_letter_count(&self, queue: &QueueId) -> u64;
 
     /// Returns when the journal's newest dead letter was stored.
-    fn last_letter_at(&self) -> Option<Millis> {
-        None
-    }
+    fn last_letter_at(&self) -> Option<Millis>;
 
     /// Removes the dead letters that a queue has stored up to a time, and keeps its waiting events.
     fn discard_letters<'a>(
         &'a self,
-        _queue: &'a QueueId,
-        _up_to: Millis,
-    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>> {
-        let why = "this journal can't discard dead letters";
-        async { Err(SubscriptionError::Disk(why.to_owned())) }.boxed()
-    }
+        queue: &'a QueueId,
+        up_to: Millis,
+    ) -> BoxFuture<'a, Result<Discarded, SubscriptionError>>;
 }

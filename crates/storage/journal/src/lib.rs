@@ -14,8 +14,8 @@
 //! - An *item* is one of the parts into which `explode` splits an event.
 //! - A *tenant* is a namespace, and a *segment* a file of the journal.
 //!
-//! This file declares the data, and `port` the traits that an engine implements, one for each job. `whole` combines
-//! them in one trait. `cases` is the conformance suite that every engine passes; `wal` is the segment log.
+//! This file declares the data, and `port` the traits, one for each job. `wal` is the segment log, which implements them,
+//! and `cases` the conformance suite that it passes on every disk and over the network.
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
@@ -24,37 +24,28 @@ pub mod batch;
 #[cfg(feature = "testing")]
 pub mod cases;
 pub mod changes;
-mod compat;
 mod ends;
 pub mod erasure;
-pub mod facts;
 pub mod fan_out;
 pub mod forward;
 mod letter;
 pub mod mistakes;
-pub mod outgoing;
-pub mod pace;
-mod parts;
 pub mod port;
-pub mod source;
 #[cfg(feature = "testing")]
 pub mod subscriber;
+mod subscription;
 #[cfg(feature = "testing")]
 pub mod testing;
-pub mod totals;
 pub mod wal;
-mod whole;
 
 use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
-pub use append::{AppendError, Appended, Appender, Appending, EarlierDelivery};
-pub use compat::adapter::appender_of;
+pub use append::{AppendError, Appended, Appending, EarlierDelivery};
 pub use ends::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 pub use letter::{DeadLetter, LetterSummary};
-pub use parts::Parts;
-pub use source::{Claim, Local, News, NewsCursor, Subscription};
+pub use port::Journal;
+pub use subscription::{Claim, Subscription};
 pub use wal::{CompressedBody, StoredEvent};
-pub use whole::{Journal, Source};
 
 use base::{
     Bucket, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId, LogId, Millis, Record, RecordId,

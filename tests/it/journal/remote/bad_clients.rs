@@ -12,7 +12,7 @@ use std::{
 
 use base::{Bucket, Epoch, Holder};
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream};
-use journal::{FetchLimit, Fetched, Source as _};
+use journal::{FetchLimit, Fetched};
 use proto::journal::{self as pb, ask::What as Request, tell::What as Response};
 use remote::MAX_REQUEST_BYTES;
 use tokio::sync::oneshot;
@@ -27,6 +27,7 @@ use crate::{
     },
     interceptor::{Interceptor, intercept},
 };
+use reports::Queues as _;
 
 fn open(holder: &str) -> Request {
     Request::Open(pb::Open {

@@ -7,8 +7,8 @@ use std::sync::{
 
 use base::IngestorUid;
 use journal::{
-    Source as _,
     batch::{BatchCounts, BatchError},
+    port::Intake as _,
 };
 use remote::limit::SourceLimit;
 
@@ -55,11 +55,11 @@ async fn repeats_spend_no_limit() {
         })
     };
     // A batch is taken whole.
-    assert_eq!(remote.append(batch(&uid(0), 3)).await, taken(3, 0));
-    let refused = remote.append(batch(&uid(0), 4)).await;
+    assert_eq!(remote.append_all(batch(&uid(0), 3)).await, taken(3, 0));
+    let refused = remote.append_all(batch(&uid(0), 4)).await;
     assert_eq!(refused, Err(BatchError::Full("too many".to_owned())));
     limit.max_events.store(4, Ordering::Relaxed);
-    assert_eq!(remote.append(batch(&uid(0), 4)).await, taken(1, 3));
+    assert_eq!(remote.append_all(batch(&uid(0), 4)).await, taken(1, 3));
     assert_eq!(limit.spent.load(Ordering::Relaxed), 4);
     assert_eq!(journal.tally(&uid(0)).requests, 4);
 }
@@ -73,6 +73,6 @@ async fn oversized_object_blocks_no_other() {
     let remote = fleet.connect(None, &gateway).await;
     let mut batch = batch(&uid(0), 3);
     batch.events[1].body = vec![b'x'; (8 << 20) + 1].into();
-    let taken = remote.append(batch).await.unwrap();
+    let taken = remote.append_all(batch).await.unwrap();
     assert_eq!((taken.accepted, taken.too_large), (2, 1));
 }

@@ -7,12 +7,13 @@ use std::{
 };
 
 use base::{Bucket, Epoch, Holder};
-use journal::{Fenced, Source as _, SubscriptionError};
+use journal::{Fenced, SubscriptionError};
 use remote::view::{BucketOwner, MapView};
 use tokio::sync::watch;
 
 use super::world::{Fleet, Setup, append, claim, commit, is_unreachable, journal, local, uid};
 use crate::common::{assert_matches, journal::fetch_limit, soon};
+use reports::Queues as _;
 
 /// A simulated ShardMap, which names the owner of each bucket. The test sets it, as if the gateway had received it
 /// from the API server.

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use base::{Bucket, Epoch, Holder};
-use journal::{Fenced, Source as _, SubscriptionError};
+use journal::{Fenced, SubscriptionError};
 
 use super::world::{Fleet, append, claim, commit, is_unreachable, journal, local, subscribe, uid};
 use crate::common::{
@@ -12,6 +12,7 @@ use crate::common::{
     journal::{fetch_all, fetch_limit, observed},
     soon, until,
 };
+use reports::Queues as _;
 
 fn holder(name: &str) -> Holder {
     Holder(name.into())

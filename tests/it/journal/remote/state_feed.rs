@@ -4,16 +4,16 @@
 use std::{sync::Arc, time::Duration};
 
 use base::SpecDigest;
-use journal::{Local, Source as _, facts::IngestorState};
 use proto::journal as pb;
+use reports::{IngestorStates as _, Local, Queues as _, facts::IngestorState, testing::FakeFacts};
 
 use super::world::{Fleet, append, commit, journal, local, subscribe, uid};
-use crate::common::{self, journal::FakeFacts, soon, until};
+use crate::common::{soon, until};
 
 fn serving(generation: i64) -> IngestorState {
     IngestorState {
         endpoint: Some("https://in.example/hooks/a".to_owned()),
-        ..common::journal::serving(generation)
+        ..reports::testing::serving(generation)
     }
 }
 

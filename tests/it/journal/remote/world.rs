@@ -12,10 +12,10 @@ use base::{
 };
 use futures::{FutureExt as _, future::BoxFuture};
 use journal::{
-    Claim, Journal, Local, Source, SpecText, Subscription, SubscriptionError, Tally,
+    Claim, Journal, SpecText, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
-    cases::Nothing,
-    facts::IngestorState,
+    changes::ChangeSet,
+    port::Intake,
     testing::storage::clock,
     wal::{Options, Wal},
 };
@@ -27,6 +27,13 @@ use remote::{
     limit::{SourceLimit, Unlimited},
     server::{Served, journals::Journals},
     view::{MapView, NoMap},
+};
+use reports::{
+    Deliveries, IngestorStates, Local, News, NewsCursor, Queues, Source,
+    facts::IngestorState,
+    outgoing::{Answer, NotSent, SendRequest},
+    pace::{PaceAnswer, PaceRequest},
+    testing::FakeFacts,
 };
 use tokio::{net::TcpListener, sync::watch};
 use tonic::transport::Channel;
@@ -191,7 +198,7 @@ impl RestartableSource {
     }
 }
 
-impl Source for RestartableSource {
+impl Queues for RestartableSource {
     fn log(&self) -> LogId {
         self.last_log.lock().unwrap().unwrap()
     }
@@ -207,9 +214,35 @@ impl Source for RestartableSource {
         async move { opened.unwrap_or(Err(SubscriptionError::Closing)) }.boxed()
     }
 
+    fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>> {
+        let epoch = self
+            .current()
+            .map(|source| source.highest_epoch().now_or_never().unwrap());
+        async move { epoch.unwrap_or(Err(SubscriptionError::Closing)) }.boxed()
+    }
+
+    fn is_local(&self) -> bool {
+        false
+    }
+}
+
+impl IngestorStates for RestartableSource {
+    fn gateway(&self) -> Option<Arc<str>> {
+        None
+    }
+
+    fn is_connected(&self) -> bool {
+        true
+    }
+
     fn tallies(&self) -> Vec<(IngestorUid, Tally)> {
         let tallies = self.current().map(|source| source.tallies());
         tallies.unwrap_or_default()
+    }
+
+    fn tally(&self, ingestor: &IngestorUid) -> Tally {
+        let tally = self.current().map(|source| source.tally(ingestor));
+        tally.unwrap_or_default()
     }
 
     fn facts(&self, _: &IngestorUid) -> Option<IngestorState> {
@@ -220,6 +253,14 @@ impl Source for RestartableSource {
         Vec::new()
     }
 
+    fn news(&self, heard: NewsCursor) -> News {
+        News {
+            heard,
+            tallies: ChangeSet::All,
+            facts: ChangeSet::All,
+        }
+    }
+
     fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }
@@ -227,17 +268,22 @@ impl Source for RestartableSource {
     fn spec_in_force(&self, _: &IngestorUid) -> BoxFuture<'_, Option<SpecText>> {
         unreachable!("no case asks for it")
     }
+}
 
-    fn append(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
+impl Intake for RestartableSource {
+    fn append_all(&self, batch: Batch) -> BoxFuture<'_, Result<BatchCounts, BatchError>> {
         let current = self.current();
-        async move { current.ok_or(BatchError::Closing)?.append(batch).await }.boxed()
+        async move { current.ok_or(BatchError::Closing)?.append_all(batch).await }.boxed()
+    }
+}
+
+impl Deliveries for RestartableSource {
+    fn send(&self, _: SendRequest) -> BoxFuture<'_, Result<Answer, NotSent>> {
+        unreachable!("no case asks for it")
     }
 
-    fn highest_epoch(&self) -> BoxFuture<'_, Result<Epoch, SubscriptionError>> {
-        let epoch = self
-            .current()
-            .map(|source| source.highest_epoch().now_or_never().unwrap());
-        async move { epoch.unwrap_or(Err(SubscriptionError::Closing)) }.boxed()
+    fn pace(&self, _: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
+        unreachable!("no case asks for it")
     }
 }
 
@@ -248,7 +294,7 @@ pub(super) fn journal(seed: u64) -> Arc<dyn Journal> {
 }
 
 pub(super) fn local(journal: &Arc<dyn Journal>) -> Arc<dyn Source> {
-    let facts = Arc::new(Nothing::default());
+    let facts = Arc::new(FakeFacts::default());
     Arc::new(Local::new(Arc::clone(journal), facts))
 }
 
@@ -275,7 +321,7 @@ pub(super) fn claim(n: usize, epoch: u64) -> Claim {
 pub(super) async fn append(journal: &Arc<dyn Journal>, n: usize, body: Vec<u8>) -> RecordId {
     journal.put_spec(&uid(n), "{}".into()).await.unwrap();
     let event = event(&uid(n), SpecDigest::of("{}"), body);
-    accepted(journal.append(event).await)
+    accepted(journal.append(&event.into(), None).await)
 }
 
 /// Opens a subscription as `core-0#1`, and claims the buckets of these Ingestors at these epochs.

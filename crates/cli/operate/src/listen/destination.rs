@@ -11,7 +11,7 @@ use api::{
     destination::Http,
     ingestor::{Forward, Method},
 };
-use base::{Event, Headers as _, PackedEvent};
+use base::Event;
 use command::{Failure, cluster};
 use decide::forward::{self, CompiledQueue, KEY_HEADER};
 use delivery::shape::Shape;
@@ -156,13 +156,13 @@ impl Destination {
     pub(super) fn select(
         &self,
         event: &Event,
-        mut copy: PackedEvent,
+        mut copy: Event,
         warnings: &mut Vec<String>,
-    ) -> Option<PackedEvent> {
+    ) -> Option<Event> {
         let copies = forward::copies(std::slice::from_ref(&self.queue), event);
         warnings.extend(copies.errors.into_iter().map(|(_, message)| message));
         if let Some(key) = forward::header(copies.events.first()?, KEY_HEADER) {
-            copy.headers = copy.headers.pairs().chain([(KEY_HEADER, key)]).collect();
+            copy.headers = copy.headers.with([(KEY_HEADER, key)]);
         }
         Some(copy)
     }

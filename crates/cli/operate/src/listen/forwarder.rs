@@ -13,7 +13,7 @@ use crate::{
     send::{self, deliver::RequestTemplate, payload::plain_shape, sign::Scheme},
 };
 use base::{
-    Event, PackedEvent,
+    Event,
     time::{Clock as _, SystemClock},
 };
 use command::{Failure, Streams, output::Format};
@@ -130,12 +130,7 @@ impl<'a> Forwarder<'a> {
     }
 
     /// Returns the copy that the service gets. `None`: the event is left out.
-    fn select(
-        &self,
-        kept: &KeptRequest,
-        event: &Event,
-        notes: &mut Vec<String>,
-    ) -> Option<PackedEvent> {
+    fn select(&self, kept: &KeptRequest, event: &Event, notes: &mut Vec<String>) -> Option<Event> {
         let condition = self.args.condition.as_ref();
         match condition.map(|it| it.matches(event, self.ingestor)) {
             None | Some(Ok(true)) => {}
@@ -153,11 +148,7 @@ impl<'a> Forwarder<'a> {
         }
     }
 
-    async fn send(
-        &self,
-        shaped: Request<Bytes>,
-        copy: &PackedEvent,
-    ) -> Result<Response<Bytes>, Failure> {
+    async fn send(&self, shaped: Request<Bytes>, copy: &Event) -> Result<Response<Bytes>, Failure> {
         let now = SystemClock.now().0.div_euclid(1_000);
         let request = self.template.forwarded(shaped, copy, now)?;
         Ok(self.client.send(request).await?)

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{Args, payload::Payload, sign::Scheme};
 use crate::http::Client;
 use base::{
-    PackedEvent,
+    Event,
     time::{Clock as _, SystemClock},
 };
 use command::{
@@ -87,7 +87,7 @@ impl RequestTemplate {
     pub(crate) fn forwarded(
         &self,
         shaped: Request<Bytes>,
-        copy: &PackedEvent,
+        copy: &Event,
         unix_seconds: i64,
     ) -> Result<Request<Full<Bytes>>, Failure> {
         self.finish(shaped, |request| {

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::{Args, deliver::RequestTemplate, sign::Scheme};
 use crate::senders::sample::Sample;
 use api::destination::Http;
-use base::PackedEvent;
+use base::Event;
 use command::Failure;
 use decide::forward;
 use delivery::shape::Shape;
@@ -28,7 +28,7 @@ pub(super) enum Payload {
     /// The sample of the sender with this name.
     Sample(&'static str),
     /// The copies of a history's events, the oldest first.
-    Stored(Vec<PackedEvent>, Box<Shape>),
+    Stored(Vec<Event>, Box<Shape>),
 }
 
 impl Payload {
@@ -129,7 +129,7 @@ pub(super) fn sample(
 }
 
 /// Returns the copies of the events in an export of a history. `None`: the data is a body.
-fn read_export(data: &[u8]) -> Result<Option<Vec<PackedEvent>>, String> {
+fn read_export(data: &[u8]) -> Result<Option<Vec<Event>>, String> {
     let text = match decide::media::decode_file(data) {
         Ok(text) => text,
         Err(malformed) if KeptRequest::parse_lines(&malformed.lossy).is_some() => {

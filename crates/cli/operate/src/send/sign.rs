@@ -11,7 +11,7 @@ use uuid::Uuid;
 use super::payload::FORM;
 use crate::senders::Sender;
 use api::ingestor::{Auth, SecretAuth, SecretRef};
-use base::PackedEvent;
+use base::Event;
 use delivery::sign::{Attempt, SVIX_TWINS, Signer};
 use verify::{Descriptor, SCHEMES, Verifier};
 
@@ -341,7 +341,7 @@ impl Scheme {
     pub(super) fn sign_forwarded(
         &self,
         request: &mut Request<Bytes>,
-        copy: &PackedEvent,
+        copy: &Event,
         unix_seconds: i64,
     ) -> Result<(), String> {
         if let Some(signer) = self.signer() {

@@ -46,7 +46,7 @@ impl TeamServer {
     fn read_counters(&self) -> Vec<(IngestorUid, Sample)> {
         let events = &self.parts.dead_letters;
         let queues = events.journal.forward_queues();
-        let letters = queues.iter().flat_map(|queues| queues.letter_counts());
+        let letters = queues.letter_counts().into_iter();
         let letters: HashMap<_, _> = letters.map(|(id, it)| (id, it.unreplayed)).collect();
         let failures = self.parts.failed_attempts.take();
         let of_ingestors = events.journal.tallies().into_iter().map(|(id, tally)| {
@@ -55,7 +55,7 @@ impl TeamServer {
             let totals = [tally.requests, refused, tally.observed, tally.dead_lettered];
             (id, totals, tally.backlog)
         });
-        let of_queues = queues.iter().flat_map(|queues| queues.tallies());
+        let of_queues = queues.tallies().into_iter();
         let of_queues = of_queues
             .filter(|(id, _)| id.history_owner().is_none())
             .map(|(id, tally)| (id, [0, 0, tally.observed, 0], tally.backlog));

@@ -10,9 +10,7 @@ use crate::{
     codec::{self, ForwardedEvent, Malformed, Terms, printable},
     pb::{self, store_response::Step},
 };
-use base::{
-    Headers as _, IngestorUid, KeyHash, PackedEvent, PackedHeaders, PayloadDigest, new_event,
-};
+use base::{Event, IngestorUid, KeyHash, PackedHeaders, PayloadDigest, new_event};
 use journal::CompressedBody;
 
 /// Maximum size of a message, in bytes: a whole body, and the room that regions have for a head.
@@ -33,7 +31,7 @@ pub struct RingEvent {
     /// Digest of the Ingestor's outputs. An owner with another one could omit a Destination.
     pub output: u64,
     /// It has a key, and its body is plain. The owner gives it its own time and spec.
-    pub event: PackedEvent,
+    pub event: Event,
     /// The same body as a journal that compresses would store it.
     pub compressed_body: Option<CompressedBody>,
     /// These two are as in [`ForwardedEvent`].
@@ -183,7 +181,7 @@ impl RingEvent {
         Ok(Self {
             namespace: event.namespace,
             output: event.output,
-            event: PackedEvent {
+            event: Event {
                 traceparent: codec::decode_traceparent(event.traceparent),
                 headers: headers.ok_or(INCOMPLETE)?,
                 query: event.query.into(),
@@ -202,7 +200,6 @@ impl RingEvent {
     }
 
     pub(super) fn to_piece(&self, owner_uptime: u64) -> pb::Piece {
-        let headers = self.event.headers.pairs();
         let event = ForwardedEvent {
             namespace: self.namespace.clone(),
             // An owner finds the Ingestor by its UID.
@@ -211,7 +208,7 @@ impl RingEvent {
             apart: self.apart,
             rewritten: self.rewritten,
             traceparent: self.event.traceparent.clone(),
-            headers: (headers.map(|(name, value)| (name.into(), value.into()))).collect(),
+            headers: self.event.headers.clone(),
             query: self.event.query.clone(),
             body: self.event.body.clone(),
         };
@@ -252,9 +249,9 @@ impl RingEvent {
         Ok(Self {
             namespace: event.namespace,
             output,
-            event: PackedEvent {
+            event: Event {
                 traceparent: event.traceparent,
-                headers: event.headers.to_packed(),
+                headers: event.headers,
                 query: event.query,
                 ..request
             },

@@ -31,7 +31,7 @@ use super::{
     Transport,
 };
 use base::{
-    IngestorUid, KeyHash, LogId, Millis, PackedEvent, PackedHeaders, PayloadDigest, new_event,
+    Event, IngestorUid, KeyHash, LogId, Millis, PackedHeaders, PayloadDigest, new_event,
     permits::PermitRules, tasks::Tasks, testing::clock::RuntimeClock,
 };
 
@@ -171,7 +171,7 @@ fn event(id: &str) -> RingEvent {
     RingEvent {
         namespace: "shop".to_owned(),
         output: 7,
-        event: PackedEvent {
+        event: Event {
             traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
             headers: PackedHeaders::from_iter([("a", "Müller"), ("a", "")]),
             query: "b=1".into(),

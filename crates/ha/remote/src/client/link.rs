@@ -307,6 +307,16 @@ impl Subscription for RemoteSubscription {
             .boxed()
     }
 
+    /// The gateway meters each fetch of a remote core.
+    fn fetch_metered(
+        &self,
+        ingestor: &IngestorUid,
+        after: Option<Position>,
+        limit: FetchLimit,
+    ) -> BoxFuture<'_, Result<Fetched, SubscriptionError>> {
+        self.fetch(ingestor, after, limit)
+    }
+
     /// Fetches the text of the decision spec (an Ingestor's mapping) with this digest. `None`: it isn't kept any more.
     fn spec(
         &self,

@@ -7,7 +7,8 @@ use crate::{
     pb,
 };
 use base::IngestorUid;
-use journal::{Tally, changes::Changes, facts::IngestorState};
+use journal::{Tally, changes::Changes};
+use reports::facts::IngestorState;
 
 /// Maximum number of Ingestors of one gateway that a core accepts: ten times what the product is built for.
 const MAX_INGESTORS: usize = 100_000;

@@ -126,7 +126,7 @@ fn encode_event(event: SourceEvent) -> (pb::SourcedEvent, Bytes) {
     let event = pb::SourcedEvent {
         id: event.id.as_ref().to_owned(),
         key: Some(event::encode_key(event.key)),
-        headers: event::encode_headers(event.headers),
+        headers: event::encode_headers(&event.headers),
         body,
         body_length: length,
     };

@@ -3,8 +3,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use base::{
-    Event, IngestorUid, Key, KeyHash, LetterId, LogId, Millis, Origin, PayloadDigest, Record,
-    RecordId,
+    Event, IngestorUid, Key, KeyHash, LetterId, LogId, Millis, Origin, PackedHeaders,
+    PayloadDigest, Record, RecordId,
 };
 
 use super::{Malformed, parse_array, parse_digest, parse_position};
@@ -70,7 +70,7 @@ pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
             Origin::Replay { letter } => Some(encode_dead_letter_id(letter)),
         },
         traceparent: event.traceparent.map(Into::into),
-        headers: encode_headers(event.headers),
+        headers: encode_headers(&event.headers),
         query: event.query.into(),
         body,
         body_length: length,
@@ -78,17 +78,17 @@ pub fn from_record(record: Record, max_body: usize) -> (pb::Record, Bytes) {
     (message, rest)
 }
 
-pub(super) fn parse_headers(headers: Vec<pb::Header>) -> Vec<(Box<str>, Box<str>)> {
-    let to_pair = |header: pb::Header| (header.name.into(), header.value.into());
-    headers.into_iter().map(to_pair).collect()
+pub(super) fn parse_headers(headers: Vec<pb::Header>) -> PackedHeaders {
+    let pairs = headers.into_iter().map(|it| (it.name, it.value));
+    PackedHeaders::new(&pairs.collect::<Vec<_>>())
 }
 
-pub(super) fn encode_headers(headers: Vec<(Box<str>, Box<str>)>) -> Vec<pb::Header> {
-    let to_message = |(name, value): (Box<str>, Box<str>)| pb::Header {
+pub(super) fn encode_headers(headers: &PackedHeaders) -> Vec<pb::Header> {
+    let to_message = |(name, value): (&str, &str)| pb::Header {
         name: name.into(),
         value: value.into(),
     };
-    headers.into_iter().map(to_message).collect()
+    headers.pairs().map(to_message).collect()
 }
 
 /// Parses an idempotency key with its retention (`window`). `named`: the Observation is named after the event's id.

@@ -8,7 +8,7 @@ use base::{
     IngestorUid, LogId, Millis,
     pace::{Bounds, LANES, Marks, Share, Turn, Usage},
 };
-use journal::pace::{Ask, MAX_ASKS, PaceAnswer, PaceRequest, Subject};
+use reports::pace::{Ask, MAX_ASKS, PaceAnswer, PaceRequest, Subject};
 
 /// Longest id of a forward queue, in bytes: an Ingestor's UID, and the name of a Destination.
 const MAX_QUEUE_ID: usize = MAX_UID + 254;

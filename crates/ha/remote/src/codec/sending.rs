@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{Malformed, from_fenced, parse_epoch, parse_fenced, parse_holder, parse_ingestor_uid};
 use crate::pb::{self, send_response::Outcome};
-use journal::outgoing::{Answer, NotSent, SendRequest};
+use reports::outgoing::{Answer, NotSent, SendRequest};
 
 /// Parses a core's request to send Observations to a Destination, whose UID has the same form as an Ingestor's.
 /// `others` has the number of omitted Observations for each severity; the receiver is only told how many there are.

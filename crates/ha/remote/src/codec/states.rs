@@ -6,13 +6,11 @@ use base::{
     failing_events::{self, BreakingEvent, FailingEvents},
     older_messages::remove_quote,
 };
-use journal::{
-    ItemTally, Tally,
-    facts::{
-        ForwardProblem, ForwardState, HistoryState, HookReport, IngestorState, JournalUsage,
-        LetterReport, PlacementReport, Refusal, RefusalCounter, RefusedRequests, RepeatCounts,
-        SecretState, SubscriptionReport, Unused,
-    },
+use journal::{ItemTally, Tally};
+use reports::facts::{
+    ForwardProblem, ForwardState, HistoryState, HookReport, IngestorState, JournalUsage,
+    LetterReport, PlacementReport, Refusal, RefusalCounter, RefusedRequests, RepeatCounts,
+    SecretState, SubscriptionReport, Unused,
 };
 
 use super::Malformed;

@@ -5,10 +5,13 @@ use proptest::{collection::vec, option, prelude::*};
 use prost::Message;
 
 use super::*;
-use base::{Event, Key, KeyHash, LetterId, LogId, Millis, Origin, PayloadDigest, Record, RecordId};
-use journal::{
-    ItemTally, Tally,
-    facts::{IngestorState, Refusal, RefusalCounter, RefusedRequests, SecretState, Unused},
+use base::{
+    Event, Key, KeyHash, LetterId, LogId, Millis, Origin, PackedHeaders, PayloadDigest, Record,
+    RecordId,
+};
+use journal::{ItemTally, Tally};
+use reports::facts::{
+    IngestorState, Refusal, RefusalCounter, RefusedRequests, SecretState, Unused,
 };
 
 const LOG: LogId = LogId(0x00c0_ffee);
@@ -41,21 +44,18 @@ pub(crate) fn event() -> impl Strategy<Value = Event> {
         ".{0,30}",
         vec(any::<u8>(), 0..2_000),
     );
-    (who, what, request).prop_map(|(who, what, request)| {
-        let header = |(name, value): (String, String)| (name.into(), value.into());
-        Event {
-            ingestor: IngestorUid("uid".into()),
-            spec: SpecDigest(who.0),
-            event_id: who.1.into(),
-            key: who.2,
-            payload: PayloadDigest(what.0),
-            accepted_at: Millis(what.1),
-            origin: what.2,
-            traceparent: request.0.map(Into::into),
-            headers: request.1.into_iter().map(header).collect(),
-            query: request.2.into(),
-            body: request.3.into(),
-        }
+    (who, what, request).prop_map(|(who, what, request)| Event {
+        ingestor: IngestorUid("uid".into()),
+        spec: SpecDigest(who.0),
+        event_id: who.1.into(),
+        key: who.2,
+        payload: PayloadDigest(what.0),
+        accepted_at: Millis(what.1),
+        origin: what.2,
+        traceparent: request.0.map(Into::into),
+        headers: PackedHeaders::new(&request.1),
+        query: request.2.into(),
+        body: request.3.into(),
     })
 }
 
@@ -126,7 +126,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
     parts.prop_map(|(flags, lists, secret, refused, endpoint)| {
         let (generation, serving, share_full) = flags;
         let (unused, refused_requests) = lists;
-        let journal_usage = journal::facts::JournalUsage {
+        let journal_usage = reports::facts::JournalUsage {
             is_share_half_full: serving,
             evicted_dead_letters: 6,
             dead_letters: 4,
@@ -154,21 +154,21 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             writes_held: None,
             destinations: forward_states(serving),
             handshakes: 4,
-            dropped_repeats: journal::facts::RepeatCounts {
+            dropped_repeats: reports::facts::RepeatCounts {
                 count: 3,
                 with_other_body: 2,
                 last_id: "evt_1".to_owned(),
                 last_at: generation.map(Millis),
             },
-            placement: journal::facts::PlacementReport {
+            placement: reports::facts::PlacementReport {
                 regions_agree: None,
-                failing_over: Some(journal::facts::ForwardProblem {
+                failing_over: Some(reports::facts::ForwardProblem {
                     reason: "DestinationDown".to_owned(),
                     message: "billing is paused".to_owned(),
                 }),
             },
             keep_for: None,
-            registration: serving.then(|| journal::facts::HookReport {
+            registration: serving.then(|| reports::facts::HookReport {
                 generation: Some(3),
                 reason: "Refused".to_owned(),
                 message: "why".to_owned(),
@@ -179,7 +179,7 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
             }),
             history: forward_states(serving)
                 .pop()
-                .map(|it| journal::facts::HistoryState {
+                .map(|it| reports::facts::HistoryState {
                     since: it.behind_since,
                     bytes: it.backlog,
                     problem: it.failure,
@@ -188,13 +188,13 @@ fn some_facts() -> impl Strategy<Value = IngestorState> {
     })
 }
 
-fn forward_states(is_filled: bool) -> Vec<journal::facts::ForwardState> {
-    let problem = |reason: &str| journal::facts::ForwardProblem {
+fn forward_states(is_filled: bool) -> Vec<reports::facts::ForwardState> {
+    let problem = |reason: &str| reports::facts::ForwardProblem {
         reason: reason.into(),
         message: "why".into(),
     };
-    let state = journal::facts::ForwardState {
-        letters: journal::facts::LetterReport {
+    let state = reports::facts::ForwardState {
+        letters: reports::facts::LetterReport {
             unhandled: 2,
             last_given_up_at: Some(Millis(4)),
         },
@@ -418,7 +418,7 @@ fn a_gateway_of_0_7_0_brings_no_text_of_a_response() {
 #[test]
 fn a_core_of_0_7_0_takes_no_gateway_for_an_older_one() {
     let sent = from_facts(&IngestorState {
-        destinations: vec![journal::facts::ForwardState::default()],
+        destinations: vec![reports::facts::ForwardState::default()],
         ..IngestorState::default()
     });
     assert!(sent.can_forward && sent.can_shape && sent.can_reply);

@@ -19,8 +19,8 @@ use crate::{
     contacts::{Contact, Contacts},
     pb::{self, directory_client::DirectoryClient},
 };
-use ::journal::Source as _;
 use base::tasks::Tasks;
+use reports::Queues as _;
 
 /// Wait before trying a gateway again. It is short because the gRPC channel has its own backoff, of up to a second.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);

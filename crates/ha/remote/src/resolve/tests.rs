@@ -24,13 +24,14 @@ use base::{
     testing::{clock::ManualClock, disk::SimDisk},
 };
 use journal::{
-    Local,
     batch::{Batch, BatchError},
-    cases::Nothing,
-    pace::PaceRequest,
+    port::Intake as _,
     wal::{Options, Wal},
 };
 use peer::PeerIdentity;
+use reports::{
+    Deliveries as _, IngestorStates as _, Local, Queues as _, pace::PaceRequest, testing::FakeFacts,
+};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -70,7 +71,7 @@ impl Switch {
 fn served(seed: u64, name: &str, tasks: &Tasks) -> (Served, LogId) {
     let (disk, clock) = (SimDisk::new(seed), ManualClock::at(Millis(0)));
     let wal = Wal::open_on(Arc::new(disk), Options::default(), Arc::new(clock), seed).unwrap();
-    let source = Local::new(wal, Arc::<Nothing>::default()).of_gateway(name.into());
+    let source = Local::new(wal, Arc::<FakeFacts>::default()).of_gateway(name.into());
     let (log, map, registry) = (source.log(), Arc::<NoMap>::default(), Default::default());
     let served = Served::new(Arc::new(Unlimited), Arc::new(source), map, &registry, tasks);
     (served.unwrap(), log)
@@ -174,7 +175,7 @@ async fn refuses_appends(client: &Remote) -> bool {
         accepted_at: Millis(0),
         events: Vec::new(),
     };
-    client.append(batch).await == Err(BatchError::Closing)
+    client.append_all(batch).await == Err(BatchError::Closing)
 }
 
 #[tokio::test]

@@ -112,7 +112,7 @@ async fn append(
         events,
         ..header.clone()
     };
-    let counts = shared.journal.append(partial_batch).await?;
+    let counts = shared.journal.append_all(partial_batch).await?;
     shared.source_limit.spend(&header.ingestor, counts.accepted);
     Ok(counts)
 }

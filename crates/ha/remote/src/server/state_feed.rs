@@ -9,8 +9,9 @@ use self::change_tracker::{ChangeTracker, WatcherPosition};
 use super::{super::split, Outbox};
 use crate::{codec, pb};
 use base::IngestorUid;
-use journal::{NewsCursor, Source, Tally, facts::IngestorState};
+use journal::Tally;
 use parking_lot::Mutex;
+use reports::{NewsCursor, Source, facts::IngestorState};
 
 /// How often changed event counts and states of Ingestors are sent to each watching core.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(200);

@@ -31,8 +31,8 @@ use endpoint::{
     routes::{self, Copies, Endpoint, InvalidEndpoint, Route, Spec, State, UnusableAuth},
     tenant::Tenant,
 };
-use journal::facts::{ForwardState, HookReport, IngestorState, Refusal, SecretState};
 use outbound::hooks::Job;
+use reports::facts::{ForwardState, HookReport, IngestorState, Refusal, SecretState};
 use verify::{Descriptor, EndpointInfo, Source, Verifier};
 
 /// Entry of the gateway's catalog: an Ingestor, and everything from which the route to its endpoint is computed.

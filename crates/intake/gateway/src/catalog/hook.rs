@@ -12,8 +12,8 @@ use api::{
     ingestor::{Auth, HOOK_HEALTHY, HOOK_SECRET},
 };
 use base::Millis;
-use journal::facts::{HookReport, IngestorState, SecretState};
 use outbound::hooks::Job;
+use reports::facts::{HookReport, IngestorState, SecretState};
 use verify::{Descriptor, EndpointInfo, Message, Outgoing, Verifier};
 
 /// Returns the job of the gateway that the status names. `None`: it names none, or the endpoint doesn't serve yet.

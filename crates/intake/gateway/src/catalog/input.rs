@@ -10,7 +10,8 @@ use crate::secrets::{KeySource, SecretRead, WatchKey};
 use api::{Ingestor, tenant::TenantLimits};
 use base::{IngestorUid, SpecDigest};
 use endpoint::{routes::Table, tenant::Tenant};
-use journal::{SpecText, facts::IngestorState};
+use journal::SpecText;
+use reports::facts::IngestorState;
 
 /// Input of the gateway's catalog: a change that a Kubernetes watch has reported, or an answer of the journal.
 #[expect(

@@ -5,7 +5,7 @@ use api::{
     ingestor::Forward,
 };
 use decide::{forward::CompiledQueue, pipeline::CompileError};
-use journal::facts::Refusal;
+use reports::facts::Refusal;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InvalidEntry {

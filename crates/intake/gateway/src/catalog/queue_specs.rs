@@ -16,10 +16,8 @@ use decide::{
     text::clip,
 };
 use endpoint::routes::Endpoint;
-use journal::{
-    SpecText,
-    facts::{ForwardProblem, ForwardState, HistoryState, Refusal, ReplyMode},
-};
+use journal::SpecText;
+use reports::facts::{ForwardProblem, ForwardState, HistoryState, Refusal, ReplyMode};
 
 #[derive(Debug, Default)]
 pub(super) struct QueueSpecs {

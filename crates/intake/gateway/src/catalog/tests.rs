@@ -15,10 +15,8 @@ use endpoint::{
     problem::Kind,
     routes::{Route, State},
 };
-use journal::{
-    SpecText,
-    facts::{IngestorState, Refusal, SecretState},
-};
+use journal::SpecText;
+use reports::facts::{IngestorState, Refusal, SecretState};
 
 /// Returns an Ingestor that takes its key from the Secret `hook`, changed by `patch`.
 fn ingestor(name: &str, patch: Value) -> Ingestor {

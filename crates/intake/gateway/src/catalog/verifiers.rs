@@ -3,7 +3,7 @@
 use super::key_objects::KeyCaches;
 use crate::secrets::{KeySource, SecretRead};
 use api::ingestor::{Auth, without_hook_token};
-use journal::facts::{SecretState, Unused, how_to_grant};
+use reports::facts::{SecretState, Unused, how_to_grant};
 use verify::{AuthError, Descriptor, EndpointInfo, Source, Verifier};
 
 /// Reason why an entry of `auth` has no verifier.

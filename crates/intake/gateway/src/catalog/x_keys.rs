@@ -6,7 +6,7 @@
 use super::{Catalog, Entry, Name};
 use crate::secrets::KeySource;
 use api::ingestor::SecretRef;
-use journal::facts::SecretState;
+use reports::facts::SecretState;
 use verify::Source;
 
 impl Catalog {

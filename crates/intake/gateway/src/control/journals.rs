@@ -11,7 +11,7 @@ use crate::{
 };
 use api::decision::Identity;
 use base::IngestorUid;
-use journal::facts::IngestorState;
+use reports::facts::IngestorState;
 
 impl ControlLoop {
     /// Gives each stored journal the changed specs and facts. One that has just been opened gets all.

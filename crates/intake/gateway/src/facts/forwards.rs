@@ -14,14 +14,12 @@ use api::{
     ingestor::forward_reasons::{EVENTS_DROPPED, SHAPING_WARNING},
 };
 use base::{DestinationUid, IngestorUid, QueueId};
-use journal::{
-    changes::{ChangeSet, Changes, Cursor},
-    facts::{ForwardProblem, ForwardState, IngestorState, ReplyMode},
-};
+use journal::changes::{ChangeSet, Changes, Cursor};
 use outbound::forward::{
     EntryOrder, EntryPolicy, EntryState, ForwardStates, IngestorTable, Orphaned,
 };
 use region::failover::QueueSample;
+use reports::facts::{ForwardProblem, ForwardState, IngestorState, ReplyMode};
 
 /// Time for which a status shows a dead letter or a failed expression, as it does for those of Observations.
 const PROBLEM_SHOWN_FOR: Duration = Duration::from_mins(10);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use super::StatusTable;
 use base::IngestorUid;
-use journal::facts::HistoryState;
+use reports::facts::HistoryState;
 
 impl history::IngestorTable for StatusTable {
     fn update_history_states(&self, changed: HashMap<IngestorUid, Option<HistoryState>>) {

@@ -2,7 +2,7 @@
 
 use super::StatusTable;
 use base::IngestorUid;
-use journal::facts::HookReport;
+use reports::facts::HookReport;
 
 impl outbound::hooks::Reports for StatusTable {
     fn set_hook_report(&self, ingestor: &IngestorUid, report: Option<HookReport>) {

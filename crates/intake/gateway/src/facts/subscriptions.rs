@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::StatusTable;
 use api::ingestor::Subscription;
 use base::IngestorUid;
-use journal::facts::SubscriptionReport;
+use reports::facts::SubscriptionReport;
 
 impl StatusTable {
     pub(crate) fn set_subscriptions(

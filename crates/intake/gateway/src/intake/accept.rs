@@ -24,7 +24,7 @@ use crate::{
     intake::Intake,
     request::{self, PendingRequest, certificates, random_uuid},
 };
-use base::{Millis, PackedEvent, RecordId, blocking::run_blocking_if, new_event};
+use base::{Event, Millis, RecordId, blocking::run_blocking_if, new_event};
 use decide::body;
 use endpoint::{
     encoding, handshake,
@@ -219,7 +219,7 @@ impl Intake {
         context::record_event(span, &route.ingestor.0, &delivery.event_id);
         let traceparent = context::traceparent_to_store(span, context::traceparent(head));
         let (ingestor, body) = (route.ingestor.clone(), unpacked.unwrap_or(raw_body));
-        let event = PackedEvent {
+        let event = Event {
             accepted_at: now,
             traceparent: traceparent.map(String::into_boxed_str),
             ..new_event(ingestor, delivery.event_id, delivery.key, digest, body)

@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 
 use super::{Intake, closed_problem};
 use crate::{journals::OpenJournal, request::random_uuid};
-use base::{Group, Key, KeyHash, PackedEvent, Position, RecordId};
+use base::{Event, Group, Key, KeyHash, Position, RecordId};
 use endpoint::{
     problem::{Kind, Problem},
     routes::{Route, Spec},
@@ -25,7 +25,7 @@ const MAX_COPIES_SEARCHED: usize = 32;
 /// The copy of an event for which its sender waits.
 #[derive(Debug)]
 pub(super) struct AwaitedCopy {
-    copy: PackedEvent,
+    copy: Event,
     /// Number of positions by which it lies before the event's own record.
     distance: u64,
 }
@@ -62,7 +62,7 @@ impl AwaitedCopy {
         let mut given_up = 0;
         loop {
             let group = Group::new(Vec::new(), copy.clone());
-            let earlier = match journal.appender.append(&group).await {
+            let earlier = match journal.log.append(&group, None).await {
                 Ok(Appended::Accepted(record)) => return Ok(record),
                 // Some providers change the body when they repeat a delivery.
                 Ok(Appended::Replayed(earlier)) | Err(AppendError::Conflict(earlier)) => {

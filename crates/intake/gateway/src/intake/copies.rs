@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 use super::{confirm::AwaitedCopy, deliver::VerifiedRequest};
 use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
-use base::{PackedEvent, QueueId, blocking::run_blocking_if};
+use base::{Event, QueueId, blocking::run_blocking_if};
 use decide::{
     forward::{
         self, CompiledQueue,
@@ -16,8 +16,9 @@ use decide::{
     text::clip,
 };
 use endpoint::routes::{Route, Spec};
-use journal::{Appending, facts::ForwardProblem};
+use journal::Appending;
 use outbound::forward::IngestorTable as _;
+use reports::facts::ForwardProblem;
 
 /// Time for which a sender waits until a new queue has read its Destination. Then the event is withheld, unless `when`
 /// is true.
@@ -80,7 +81,7 @@ impl OpenJournal {
     /// the copy for which the sender waits.
     pub(super) async fn store_with_copies(
         &self,
-        event: PackedEvent,
+        event: Event,
         (route, spec): (&Route, &Spec),
         verified: &VerifiedRequest<'_>,
     ) -> (Appending, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
@@ -107,10 +108,7 @@ impl OpenJournal {
         self.report_failed_expressions(&errors);
         let after = route.endpoint.after.as_ref();
         let awaited = after.and_then(|(name, _)| AwaitedCopy::mark(&mut group, name));
-        let storing = match &verified.compressed_body {
-            Some(body) => self.appender.append_compressed(&group, body),
-            None => self.appender.append(&group),
-        };
+        let storing = self.log.append(&group, verified.compressed_body.as_ref());
         let queued = group.copies.into_iter().skip(group.withheld.len());
         let queues = queued.map(|copy| copy.ingestor);
         (storing, queues.collect(), awaited.map(Box::new))

@@ -8,7 +8,7 @@ use crate::{
     intake::{confirm::AwaitedCopy, store::Submission},
     journals::OpenJournal,
 };
-use base::{Group, Key, KeyHash, PackedEvent, RecordId, planted};
+use base::{Event, Group, Key, KeyHash, RecordId, planted};
 use endpoint::replay::{self, Changed, Delivery};
 use journal::{AppendError, Appended, CompressedBody, EarlierDelivery};
 use outbound::forward::{OpenWrite, PendingReply};
@@ -17,7 +17,7 @@ use outbound::forward::{OpenWrite, PendingReply};
 #[derive(Clone, Debug)]
 pub(super) struct VerifiedRequest<'a> {
     /// Each journal stores it by the spec that it has recorded.
-    pub(super) event: PackedEvent,
+    pub(super) event: Event,
     /// Set if the event's body was compressed for the ring, so that no journal need do that again.
     pub(super) compressed_body: Option<CompressedBody>,
     /// Meaning of a reused id with another body: the same event, another event, or a sender's mistake.
@@ -81,8 +81,8 @@ impl VerifiedRequest<'_> {
 
 impl Submission<'_> {
     /// Returns the event as a journal with this spec stores it under the id and key of `delivery`.
-    fn event(self, delivery: Delivery) -> PackedEvent {
-        PackedEvent {
+    fn event(self, delivery: Delivery) -> Event {
+        Event {
             spec: self.spec.digest,
             event_id: delivery.event_id,
             key: delivery.key.map(|hash| Key {
@@ -163,7 +163,7 @@ impl OpenJournal {
         let open_write = self.begin_write(submission);
         let (storing, forward_queues, awaited) = if spec.forward_queues.is_empty() {
             let group = Group::new(Vec::new(), event);
-            (self.appender.append(&group), Vec::new(), None)
+            (self.log.append(&group, None), Vec::new(), None)
         } else {
             Box::pin(self.store_with_copies(event, (route, spec), verified)).await
         };

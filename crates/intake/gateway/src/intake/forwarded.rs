@@ -8,7 +8,7 @@ use http::request::Parts;
 
 use super::{deliver::VerifiedRequest, head::with_head, store::Submission};
 use crate::answer::ResponseFormat;
-use base::{Headers as _, Millis, PackedEvent, new_event, time::Clock, unpacked};
+use base::{Event, Millis, PackedHeaders, new_event, time::Clock};
 use endpoint::{
     event_type,
     replay::{self, Changed},
@@ -20,7 +20,7 @@ use verify::sign::payload_digest;
 impl Submission<'_> {
     pub(super) fn to_forwarded(self) -> ForwardedEvent {
         let (endpoint, verified) = (&self.route.endpoint, self.verified);
-        let event = unpacked(&verified.event);
+        let event = verified.event.clone();
         ForwardedEvent {
             namespace: endpoint.namespace.clone(),
             name: endpoint.name.clone(),
@@ -70,7 +70,7 @@ impl<'a> VerifiedRequest<'a> {
         let head = rebuild_head(&event).ok_or("its header can't be read")?;
         let (ingestor, digest) = (route.ingestor.clone(), payload_digest(&event.body));
         let delivery = replay::handed_over_delivery(&ingestor, &event.event_id, &head.headers);
-        let request = PackedEvent {
+        let request = Event {
             accepted_at: now,
             traceparent: event.traceparent,
             ..new_event(
@@ -99,7 +99,8 @@ impl<'a> VerifiedRequest<'a> {
         if !ring.has_digest {
             let mut headers = event_type::editable(&ring.event.headers);
             event_type::record(&route.endpoint, &mut headers, &event.body);
-            (event.headers, event.payload) = (headers.to_packed(), payload_digest(&event.body));
+            (event.headers, event.payload) =
+                (PackedHeaders::new(&headers), payload_digest(&event.body));
         }
         Self {
             event,
@@ -116,16 +117,13 @@ impl<'a> VerifiedRequest<'a> {
 
 /// Rebuilds the request head (method, query and headers) of an event. `None`: they aren't valid HTTP.
 fn rebuild_head(event: &ForwardedEvent) -> Option<Parts> {
-    let method = event
-        .headers
-        .iter()
-        .find(|(name, _)| **name == *decide::forward::METHOD_HEADER);
+    let method = event.headers.value(decide::forward::METHOD_HEADER);
     let request = http::Request::builder()
-        .method(method.map_or("POST", |(_, method)| &**method))
+        .method(method.unwrap_or("POST"))
         .uri(format!("/?{}", event.query));
-    let headers = event.headers.iter();
+    let headers = event.headers.pairs();
     let request = headers.fold(request, |request, (name, value)| {
-        request.header(name.as_ref(), &*decide::forward::original_value(value))
+        request.header(name, &*decide::forward::original_value(value))
     });
     Some(request.body(()).ok()?.into_parts().0)
 }

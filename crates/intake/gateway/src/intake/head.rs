@@ -8,11 +8,11 @@ use decide::{
 };
 use http::{HeaderMap, Method, header::CONTENT_TYPE, request::Parts};
 
-use base::{Headers as _, PackedEvent};
+use base::{Event, PackedHeaders};
 use endpoint::{encoding, event_type, media, routes::Route};
 
 /// Returns an event with the headers and the query of its request. Its type is among those headers.
-pub(super) fn with_head(event: PackedEvent, head: &Parts, route: &Route) -> PackedEvent {
+pub(super) fn with_head(event: Event, head: &Parts, route: &Route) -> Event {
     let mut headers = stored_headers(&head.headers, route);
     if let Some(assumed) = media::assumed_type(&head.headers) {
         headers.retain(|(name, _)| *name != CONTENT_TYPE.as_str());
@@ -24,8 +24,8 @@ pub(super) fn with_head(event: PackedEvent, head: &Parts, route: &Route) -> Pack
         headers.push((METHOD_HEADER, head.method.as_str().into()));
     }
     event_type::record(&route.endpoint, &mut headers, &event.body);
-    PackedEvent {
-        headers: headers.to_packed(),
+    Event {
+        headers: PackedHeaders::new(&headers),
         query: stored_query(head.uri.query().unwrap_or_default(), route),
         ..event
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::{catalog::subscriptions::SubscriberSettings, journals::OpenJournal};
-use base::{Group, Headers as _, IngestorUid, Key, Millis, PackedEvent, RecordId, with_headers};
+use base::{Event, Group, IngestorUid, Key, Millis, PackedHeaders, RecordId};
 use decide::forward::{
     SharedEvent, StoredPolicy,
     records::{Arrival, EventRecords},
@@ -21,11 +21,11 @@ pub(crate) struct SubscriberInlet {
 
 impl SubscriberInlet {
     /// Returns the sender's request with the event's type.
-    fn request_of(&self, shared: &SharedEvent<'_>) -> PackedEvent {
+    fn request_of(&self, shared: &SharedEvent<'_>) -> Event {
         let request = shared.request();
         let mut headers = event_type::editable(&request.headers);
         event_type::record_from(&self.settings.event_type_from, &mut headers, &request.body);
-        with_headers(request, headers.to_packed())
+        request.with_headers(PackedHeaders::new(&headers))
     }
 }
 
@@ -53,14 +53,14 @@ impl Inlet for SubscriberInlet {
         queues.any(|it| StoredPolicy::in_spec(&it.text).ordered)
     }
 
-    fn note_stored(&self, publishers_copy: &PackedEvent, writes: &[Group], id: RecordId) {
+    fn note_stored(&self, publishers_copy: &Event, writes: &[Group], id: RecordId) {
         let journal = &self.journal;
         let is_watched = journal.taps.is_open(&self.uid) || journal.recent.is_on();
         let Some((last, earlier)) = writes.split_last().filter(|_| is_watched) else {
             return;
         };
         let request = self.request_of(&SharedEvent::new(publishers_copy, id));
-        let event = PackedEvent {
+        let event = Event {
             headers: request.headers,
             query: request.query,
             body: request.body,

@@ -45,7 +45,7 @@ impl RingHost for RingOwner {
 
     fn compresses_bodies(&self) -> bool {
         let journal = self.accepting_journal();
-        journal.is_ok_and(|it| it.appender.compresses_bodies())
+        journal.is_ok_and(|it| it.log.compresses_bodies())
     }
 
     fn permit_rules(&self) -> Option<&dyn PermitRules> {

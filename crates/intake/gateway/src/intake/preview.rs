@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::journals::OpenJournal;
-use base::{Event, PackedEvent, QueueId, Record, RecordId, unpacked};
+use base::{Event, QueueId, Record, RecordId};
 use ops::recent::RecentEvent;
 
 /// Copies of an event, which wait until the journal has it.
@@ -17,16 +17,12 @@ pub(super) struct Preview {
 
 impl OpenJournal {
     /// `None`: nobody would see the event, so it isn't copied either.
-    pub(super) fn preview(
-        &self,
-        event: &PackedEvent,
-        ingestor_name: &Arc<str>,
-    ) -> Option<Box<Preview>> {
+    pub(super) fn preview(&self, event: &Event, ingestor_name: &Arc<str>) -> Option<Box<Preview>> {
         let is_tapped = self.taps.is_open(&event.ingestor);
-        let recent = self.recent.copy_packed(event);
+        let recent = self.recent.copy(event);
         (is_tapped || recent.is_some()).then(|| {
             Box::new(Preview {
-                for_listeners: is_tapped.then(|| unpacked(event)),
+                for_listeners: is_tapped.then(|| event.with_headers(event.headers.detached())),
                 for_web_ui: recent,
                 ingestor_name: Arc::clone(ingestor_name),
                 request_id: None,

@@ -7,10 +7,9 @@ use tracing::{info, warn};
 use super::deliver::StoreOutcome;
 use crate::journals::OpenJournal;
 use base::{LetterId, Origin, SpecDigest, letter_kind::LetterKind};
-use journal::{
-    AppendError, DeadLetter, EarlierDelivery, facts::FactSource as _, wal::COMMIT_SHARE_BYTES,
-};
+use journal::{AppendError, DeadLetter, EarlierDelivery, wal::COMMIT_SHARE_BYTES};
 use ops::admin::events::{Judge, event_to_retry, replay_event};
+use reports::facts::FactSource as _;
 
 /// Maximum number of dead letters that are replayed one by one. Each takes as much room in the journal as the whole
 /// event, so with more the whole event is replayed once.
@@ -28,9 +27,7 @@ impl OpenJournal {
     }
 
     async fn revive_copies(&self, earlier: &EarlierDelivery) -> Result<(), AppendError> {
-        let Some(queues) = self.queues.as_deref() else {
-            return Ok(());
-        };
+        let queues = &*self.queues;
         for id in queues.unhandled_copies(earlier.record.position) {
             let letter = self.dead_letters.letter(id).await;
             let is_revived =

@@ -7,12 +7,10 @@ use tracing::warn;
 use super::{UsageReader, orphans::Orphans};
 use api::ingestor::forward_reasons::EVENTS_DROPPED;
 use base::{IngestorUid, Millis, QueueId, letter_kind::WEEK, time::Clock};
-use journal::{
-    facts::{ForwardProblem, JournalUsage},
-    forward::{LetterCounts, RemovedLetters},
-};
+use journal::forward::{LetterCounts, RemovedLetters};
 use ops::kube::trouble::LogThrottle;
 use outbound::forward::IngestorTable as _;
+use reports::facts::{ForwardProblem, JournalUsage};
 
 pub(super) struct LetterReview<'a> {
     clock: &'a dyn Clock,

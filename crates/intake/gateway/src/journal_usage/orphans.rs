@@ -15,8 +15,9 @@ use super::{
 use crate::catalog::Input;
 use api::decision::Identity;
 use base::{IngestorUid, Millis, QueueId, letter_kind::WEEK};
-use journal::{facts::JournalUsage, forward::LetterCounts};
+use journal::forward::LetterCounts;
 use outbound::forward::Orphaned;
+use reports::facts::JournalUsage;
 
 /// Time by which an expiry may be late. Each one looks at all dead letters of the journal.
 const EXPIRY_STEP: Duration = Duration::from_hours(1);

@@ -10,7 +10,8 @@ use crate::catalog::invalid_entry::{InvalidEntry, refusal_of, usable_form};
 use base::{IngestorUid, SpecDigest};
 use decide::forward::{CompiledQueue, StoredPolicy};
 use endpoint::routes::Spec;
-use journal::{AppendError, facts::Refusal, port::Log};
+use journal::{AppendError, port::Log};
+use reports::facts::Refusal;
 
 /// Wait before a failed write is repeated.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::StoredJournals;
-use journal::Journal as _;
+use journal::port::Log as _;
 
 /// Longest time by which this delays a stop.
 const MAX_WAIT: Duration = Duration::from_secs(10);

@@ -10,7 +10,7 @@ use tracing::warn;
 use super::{Neighbours, StoredJournals, live_bytes, metrics::JournalRegistry, moves};
 use crate::{ServedJournal, history_options, register_metrics, settings::journal_options};
 use base::{condition::Condition, planted, tasks::Tasks, text::error_chain};
-use journal::{Journal as _, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use store::{HeldJournal, Host, JournalFiles, RunningJournal, Usage};
 
 /// Time for each step of closing. Open requests get 2 s, and the rest is for the commit that marks them as sent.

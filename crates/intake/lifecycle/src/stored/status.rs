@@ -6,7 +6,7 @@ use prometheus::{PullingGauge, Registry};
 
 use super::StoredJournals;
 use crate::own_journal_name;
-use journal::{Journal as _, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use ops::{
     admin::journals::{
         JournalState, JournalStatus, KeyStatus, SetAsideCache, StoreStatus, TakeoverStatus,
@@ -82,7 +82,7 @@ impl StoredJournals {
 /// Counts what would be lost with the local journal.
 fn local_waiting(local: &Wal) -> u64 {
     let stats = local.stats();
-    let queues = local.forward_queues().filter(|_| stats.letters > 0);
+    let queues = (stats.letters > 0).then(|| local.forward_queues());
     let letters = queues.iter().flat_map(|it| it.letter_counts());
     stats.backlog + letters.map(|(_, it)| it.unreplayed).sum::<u64>()
 }

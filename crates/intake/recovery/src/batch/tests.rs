@@ -3,11 +3,14 @@
 use std::{collections::BTreeSet, pin::pin};
 
 use base::{
-    Event, IngestorUid, LetterId, LogId, PayloadDigest, RecordId,
+    Event, IngestorUid, LetterId, LogId, PackedHeaders, PayloadDigest, RecordId,
     testing::{clock::ManualClock, disk::SimDisk, simulation::with_mistakes},
 };
 use futures::FutureExt as _;
-use journal::wal::Options;
+use journal::{
+    port::{Endpoints as _, Log as _},
+    wal::Options,
+};
 
 use super::*;
 use crate::{mistakes::Mistake, plan::Stay, shared::Team};
@@ -32,7 +35,7 @@ fn event(number: i64, bytes: usize) -> Event {
         accepted_at: Millis(number),
         origin: Origin::Request,
         traceparent: None,
-        headers: vec![("webhook-id".into(), format!("id-{number}").into())],
+        headers: PackedHeaders::new(&[("webhook-id", format!("id-{number}"))]),
         query: "".into(),
         body: vec![b'x'; bytes].into(),
     }
@@ -64,7 +67,7 @@ impl Journals {
         }
         for (index, event) in events.into_iter().enumerate() {
             journals
-                .complete(journals.wals[index % 2].append(event))
+                .complete(journals.wals[index % 2].append(&event.into(), None))
                 .unwrap();
         }
         journals
@@ -94,8 +97,7 @@ impl Journals {
 
     fn sources(&self) -> Vec<SourceQueue> {
         let source = |wal: &Arc<Wal>| SourceQueue {
-            journal: SourceJournal::new(String::new(), Arc::clone(wal), Condition::default())
-                .unwrap(),
+            journal: SourceJournal::new(String::new(), Arc::clone(wal), Condition::default()),
             id: queue(),
             after: None,
         };
@@ -121,11 +123,11 @@ impl Journals {
     }
 
     fn waiting_in(&self, journal: usize) -> Vec<Event> {
-        let (queues, id) = (self.wals[journal].forward_queues().unwrap(), queue());
+        let (queues, id) = (self.wals[journal].forward_queues(), queue());
         let next = |after| Some(queues.oldest_after(&id, after)?.position);
         let positions: Vec<_> = std::iter::successors(next(None), |it| next(Some(*it))).collect();
         let events = self.complete(queues.read(&id, &positions)).unwrap();
-        events.into_iter().flatten().collect()
+        events.into_iter().flatten().map(|it| it.event).collect()
     }
 }
 
@@ -211,9 +213,7 @@ fn a_batch_has_a_limit_in_bytes_and_a_larger_event_moves_alone() {
 /// Moves the names of `a`, and cuts the power. Returns whether both teams still have the event's name somewhere.
 fn keeps_both_names(steps: usize) -> bool {
     let mut named = event(1, 10);
-    named
-        .headers
-        .push(("zen-owed".into(), "a/hook:1:c,b/hook:2:c".into()));
+    named.headers = named.headers.with([("zen-owed", "a/hook:1:c,b/hook:2:c")]);
     let journals = Journals::with_events([named]);
     let sources = journals.sources();
     let mut shared = SharedQueues::default();
@@ -239,7 +239,7 @@ fn keeps_both_names(steps: usize) -> bool {
         journals
             .waiting_in(index)
             .pop()
-            .map(|it| it.headers[1].1.to_string())
+            .map(|it| it.headers.value("zen-owed").unwrap().to_owned())
     };
     match (names_in(0).as_deref(), names_in(2).as_deref()) {
         (Some("b/hook:2:c"), Some("a/hook::c")) => true,

@@ -7,7 +7,7 @@ use super::{Plan, Route};
 use crate::GatewayJournal;
 use base::Millis;
 use fan_out::Name;
-use journal::Journal as _;
+use journal::port::Log as _;
 
 const NO_LIMIT: Millis = Millis(i64::MAX);
 
@@ -57,11 +57,10 @@ impl Plan<'_> {
 
     /// Returns whether events for a team have moved to their publisher here, and aren't in its queue yet.
     fn awaits_handover(&self, team: &Route, own: &GatewayJournal) -> bool {
-        let log = own.wal.forward_queues().and_then(|it| it.fan_out());
-        let first = log.and_then(|it| {
-            own.fan_out
-                .first_event_for(&*it, &Name::parse(&team.ingestor))
-        });
+        let log = own.wal.forward_queues().fan_out();
+        let first = own
+            .fan_out
+            .first_event_for(&*log, &Name::parse(&team.ingestor));
         team.is_ordered && first.is_some_and(|at| at <= self.publisher_moved_at)
     }
 }

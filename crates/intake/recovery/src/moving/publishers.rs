@@ -10,7 +10,10 @@ use crate::{
 };
 use base::{LogId, Position};
 use fan_out::{Name, RECEIVER_NAME, Roster};
-use journal::{Journal as _, SubscriptionError};
+use journal::{
+    SubscriptionError,
+    port::{Endpoints as _, Letters as _, Log as _},
+};
 use ops::recovery::{QueueProgress, Source};
 
 /// By Destination and journal.
@@ -20,9 +23,7 @@ impl Plan<'_> {
     pub(super) async fn rosters(&self) -> Rosters {
         let mut all = Rosters::new();
         for journal in &self.journals {
-            let Some(log) = journal.queues.fan_out() else {
-                continue;
-            };
+            let log = journal.queues.fan_out();
             let id = journal.wal.log();
             for (destination, roster) in Roster::load_all(&*log, id).await {
                 all.entry(destination).or_default().insert(id, roster);
@@ -114,12 +115,7 @@ impl Route {
         for (journal, id) in self.dead_letters.iter().filter(|_| with_letters) {
             if let Some(letter) = journal.wal.letter(*id).await {
                 // Its retry is queued behind all cursors.
-                shared.count(
-                    id.record.log,
-                    &base::packed(&letter.event),
-                    Position(u64::MAX),
-                    target_of,
-                );
+                shared.count(id.record.log, &letter.event, Position(u64::MAX), target_of);
             }
         }
         self.shared = Some(shared);

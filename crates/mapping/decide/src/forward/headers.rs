@@ -1,7 +1,7 @@
 //! Chooses the headers of a forwarded event: the sender's harmless ones, and our own.
 
 use api::{annotations::HOPS_HEADER, decision::QueueSpec};
-use base::{Event, EventWith, HeaderPacker, Headers, Millis, PackedHeaders};
+use base::{Event, HeaderPacker, Millis, PackedHeaders};
 use jiff::Timestamp;
 use uuid::Uuid;
 
@@ -167,32 +167,32 @@ const SETTABLE: &[&str] = &[
 
 /// Returns the value of an event's first header with this name in lower case.
 #[must_use]
-pub fn header<'a>(event: &'a EventWith<impl Headers>, name: &str) -> Option<&'a str> {
+pub fn header<'a>(event: &'a Event, name: &str) -> Option<&'a str> {
     event.headers.value(name)
 }
 
 /// Returns when the sender's request was accepted. A copy that has come from another cluster has a later `accepted_at`.
 #[must_use]
-pub fn received_at(copy: &EventWith<impl Headers>) -> Millis {
+pub fn received_at(copy: &Event) -> Millis {
     let stated = header(copy, RECEIVED_AT_HEADER).and_then(|it| it.parse::<Timestamp>().ok());
     stated.map_or(copy.accepted_at, |it| Millis(it.as_millisecond()))
 }
 
-pub(super) fn hops(event: &EventWith<impl Headers>) -> u32 {
+pub(super) fn hops(event: &Event) -> u32 {
     let hops = header(event, HOPS_HEADER).and_then(|hops| hops.parse().ok());
     hops.unwrap_or_default()
 }
 
 /// Returns whether a copy has passed so many Destinations that it must not be sent.
 #[must_use]
-pub fn has_looped(copy: &EventWith<impl Headers>) -> bool {
+pub fn has_looped(copy: &Event) -> bool {
     // A copy's header counts the Destination that it waits for, too.
     hops(copy) > MAX_HOPS
 }
 
 /// Returns whether `zen-fabric history resend` has given a copy another id.
 #[must_use]
-pub fn is_resent(copy: &EventWith<impl Headers>) -> bool {
+pub fn is_resent(copy: &Event) -> bool {
     header(copy, RESEND_HEADER).is_some()
 }
 
@@ -224,11 +224,7 @@ pub fn is_reserved(name: &str) -> bool {
 }
 
 /// Returns the headers with which `event` is sent to the Destination of `queue`.
-pub(super) fn of_copy(
-    event: &EventWith<impl Headers>,
-    queue: &QueueSpec,
-    key: Option<&str>,
-) -> PackedHeaders {
+pub(super) fn of_copy(event: &Event, queue: &QueueSpec, key: Option<&str>) -> PackedHeaders {
     // `Connection` may name further headers as belonging to the sender's connection (RFC 9110, 7.6.1).
     let of_connection = header(event, "connection").unwrap_or_default().split(',');
     let is_kept = |name: &str| {
@@ -271,12 +267,7 @@ pub fn webhook_id(event: &Event, namespace: &str, ingestor: &str, destination: &
     webhook_uuid(event, namespace, ingestor, destination).to_string()
 }
 
-fn webhook_uuid(
-    event: &EventWith<impl Headers>,
-    namespace: &str,
-    ingestor: &str,
-    destination: &str,
-) -> Uuid {
+fn webhook_uuid(event: &Event, namespace: &str, ingestor: &str, destination: &str) -> Uuid {
     // Some providers change the body when they deliver an event again.
     let body_digest: &[u8] = if names::is_rewritten(event) {
         &[]
@@ -294,14 +285,16 @@ fn webhook_uuid(
 
 /// Gives a copy the id that it has in the resend with the name `run`, so that no receiver drops it as a repeat.
 pub fn mark_resent(copy: &mut Event, run: &str) {
-    for (name, value) in &mut copy.headers {
-        if **name == *WEBHOOK_ID_HEADER {
-            *value = hash_to_uuid(&[value.as_bytes(), run.as_bytes()])
-                .to_string()
-                .into();
+    let mut headers = HeaderPacker::with_capacity(copy.headers.packed_len() + OWN_HEADERS_BYTES);
+    for (name, value) in copy.headers.pairs() {
+        if name == WEBHOOK_ID_HEADER {
+            headers.push_formatted(name, hash_to_uuid(&[value.as_bytes(), run.as_bytes()]));
+        } else {
+            headers.push(name, value);
         }
     }
-    copy.headers.push((RESEND_HEADER.into(), run.into()));
+    headers.push(RESEND_HEADER, run);
+    copy.headers = headers.finish();
 }
 
 fn hash_to_uuid(parts: &[&[u8]]) -> Uuid {

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::header;
 use crate::names;
-use base::{EventWith, Headers, PackedEvent, with_headers};
+use base::Event;
 
 pub const OWED_HEADER: &str = "zen-owed";
 
@@ -205,12 +205,12 @@ impl FromStr for Debt {
 }
 
 /// `None`: the event hasn't been judged.
-pub fn debts_of(copy: &EventWith<impl Headers>) -> Option<Result<Vec<Debt>, UnreadableNames>> {
+pub fn debts_of(copy: &Event) -> Option<Result<Vec<Debt>, UnreadableNames>> {
     header(copy, OWED_HEADER).map(|names| names.split(',').map(str::parse).collect())
 }
 
 /// Returns the event with these names instead of its own. Without any, it has no such header.
-pub fn with_debts(copy: &EventWith<impl Headers>, debts: &[Debt]) -> PackedEvent {
+pub fn with_debts(copy: &Event, debts: &[Debt]) -> Event {
     let names = debts
         .iter()
         .map(Debt::to_string)
@@ -221,7 +221,7 @@ pub fn with_debts(copy: &EventWith<impl Headers>, debts: &[Debt]) -> PackedEvent
         .headers
         .pairs()
         .filter(|(name, _)| *name != OWED_HEADER);
-    with_headers(copy, others.chain(own).collect())
+    copy.with_headers(others.chain(own).collect())
 }
 
 #[cfg(test)]

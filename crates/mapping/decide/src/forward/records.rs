@@ -1,7 +1,7 @@
 //! Builds all that a journal stores for one event: a copy for each Destination and the history, and its own record.
 
 use super::{CompiledQueue, SharedEvent};
-use base::{Group, Headers as _, PackedEvent, PackedHeaders, QueueId};
+use base::{Event, Group, PackedHeaders, QueueId};
 
 // Notes are stored as headers with names that no sender can use, so that the journal's encoding serves.
 pub const DESTINATIONS_NOTE: &str = ":destinations";
@@ -35,7 +35,7 @@ impl EventRecords {
     /// Evaluates the expressions of `queues`, which may take long for a large body.
     #[must_use]
     pub fn new(
-        mut event: PackedEvent,
+        mut event: Event,
         arrival: Arrival<'_>,
         queues: &[CompiledQueue],
         only_forwards: bool,
@@ -44,7 +44,7 @@ impl EventRecords {
             Arrival::Request(request_id) => (super::copies(queues, &event), request_id),
             Arrival::Shared(shared) => (shared.copies(queues, &event), None),
         };
-        annotate_packed(&mut copies.events, request_id);
+        annotate(&mut copies.events, request_id);
         let (mut all, letters): (Vec<_>, Vec<_>) = copies.withheld.into_iter().unzip();
         let withheld = all
             .iter()
@@ -80,7 +80,7 @@ pub fn adjacent_copies(body_bytes: usize) -> usize {
 }
 
 /// Adds the notes to the last of an event's copies, if that is for the history.
-pub fn annotate_packed(copies: &mut [PackedEvent], request_id: Option<&str>) {
+pub fn annotate(copies: &mut [Event], request_id: Option<&str>) {
     let Some((kept, others)) = copies.split_last_mut() else {
         return;
     };
@@ -90,22 +90,18 @@ pub fn annotate_packed(copies: &mut [PackedEvent], request_id: Option<&str>) {
     let names = destinations_of(others);
     let request_id = request_id.map(|id| (REQUEST_ID_NOTE, id));
     let notes = [(DESTINATIONS_NOTE, &*names)].into_iter().chain(request_id);
-    kept.headers = kept.headers.pairs().chain(notes).collect();
+    kept.headers = kept.headers.with(notes);
 }
 
-fn note_withheld(copies: &mut [PackedEvent], withheld: &[PackedEvent]) {
+fn note_withheld(copies: &mut [Event], withheld: &[Event]) {
     let kept = copies.last_mut();
     if let Some(kept) = kept.filter(|it| it.ingestor.history_owner().is_some()) {
         let names = destinations_of(withheld);
-        kept.headers = kept
-            .headers
-            .pairs()
-            .chain([(WITHHELD_NOTE, &*names)])
-            .collect();
+        kept.headers = kept.headers.with([(WITHHELD_NOTE, &*names)]);
     }
 }
 
-fn destinations_of(copies: &[PackedEvent]) -> String {
+fn destinations_of(copies: &[Event]) -> String {
     let queues = copies.iter().map(|copy| &copy.ingestor);
     let names = queues.filter_map(|queue| Some(queue.split_forward_queue()?.1));
     names.collect::<Vec<_>>().join(",")

@@ -4,9 +4,8 @@
 //! way of sending it again asks the present `when` first.
 
 use base::{
-    Event, EventWith, Headers, Letter, PackedEvent,
+    Event, Letter,
     letter_kind::{WHEN_FAILED, WHEN_INVALID},
-    packed,
 };
 use cel::{Budget, Program, Scope, Value, Variable};
 
@@ -86,23 +85,19 @@ pub fn when_advice(when: &Program) -> Option<String> {
     ))
 }
 
-pub(super) fn withhold(mut copy: PackedEvent) -> PackedEvent {
-    copy.headers = copy
-        .headers
-        .pairs()
-        .chain([(WITHHELD_HEADER, "true")])
-        .collect();
+pub(super) fn withhold(mut copy: Event) -> Event {
+    copy.headers = copy.headers.with([(WITHHELD_HEADER, "true")]);
     copy
 }
 
 #[must_use]
-pub fn is_withheld(copy: &EventWith<impl Headers>) -> bool {
+pub fn is_withheld(copy: &Event) -> bool {
     header(copy, WITHHELD_HEADER).is_some()
 }
 
 /// Makes a withheld copy one that is sent.
 pub fn release(copy: &mut Event) {
-    copy.headers.retain(|(name, _)| **name != *WITHHELD_HEADER);
+    copy.headers = copy.headers.without(WITHHELD_HEADER);
 }
 
 /// Returns whether an expression may read a header that a copy lacks, or has with a value of ours.
@@ -156,7 +151,7 @@ impl CompiledQueue {
             ));
         }
         let evaluate = |when: &Program| {
-            let inputs = inputs_of_copy(&packed(copy), when.uses()).map_err(|it| it.to_string())?;
+            let inputs = inputs_of_copy(copy, when.uses()).map_err(|it| it.to_string())?;
             let value = when.evaluate(&inputs, &mut Budget::new(OPERATIONS_PER_EVENT));
             value.map_err(|fault| fault.to_string())
         };
@@ -168,7 +163,7 @@ impl CompiledQueue {
 #[cfg(test)]
 mod tests {
     use api::decision::{Identity, QueueEntry};
-    use base::{IngestorUid, Millis, Origin, PayloadDigest, SpecDigest, unpacked};
+    use base::{IngestorUid, Millis, Origin, PackedHeaders, PayloadDigest, SpecDigest};
 
     use super::*;
     use crate::forward::copies;
@@ -203,9 +198,7 @@ mod tests {
             accepted_at: Millis(0),
             origin: Origin::Request,
             traceparent: None,
-            headers: headers
-                .map(|(name, value)| (name.into(), value.into()))
-                .into(),
+            headers: PackedHeaders::new(&headers),
             query: "tenant=a".into(),
             body: r#"{"id": 1}"#.into(),
         }
@@ -267,7 +260,7 @@ mod tests {
             ("renamed", Some("body.id == 1"), Some(true)),
             ("github", None, None),
         ] {
-            let reconsidered = queue(ingestor, when).reconsider(&unpacked(&copy));
+            let reconsidered = queue(ingestor, when).reconsider(&copy);
             assert_eq!(reconsidered.ok(), answer, "{ingestor}: {when:?}");
         }
     }

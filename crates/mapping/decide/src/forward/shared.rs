@@ -17,10 +17,7 @@ use crate::{
     pipeline::WHOLE,
 };
 use api::annotations::HOPS_HEADER;
-use base::{
-    Event, EventWith, Headers, Key, KeyHash, LetterId, Millis, Origin, PackedEvent, Position,
-    RecordId, packed, unpacked, with_headers,
-};
+use base::{Event, Key, KeyHash, LetterId, Millis, Origin, PackedHeaders, Position, RecordId};
 use cel::{Budget, Inputs, Program, Scope, Value};
 
 /// Time from the fan-out for which a subscriber recognises an event that is offered again.
@@ -44,7 +41,7 @@ pub struct SharingFilter<'a> {
 /// An event on its way from a publisher's queue to subscribers. Its body is parsed once for all of them.
 #[derive(Debug)]
 pub struct SharedEvent<'a> {
-    copy: &'a PackedEvent,
+    copy: &'a Event,
     request: Event,
     body: OnceCell<Result<Value, String>>,
 }
@@ -107,17 +104,15 @@ const fn replay_in(record: RecordId) -> Origin {
 impl<'a> SharedEvent<'a> {
     /// `record` is the copy's place in the journal.
     #[must_use]
-    pub fn new(copy: &'a PackedEvent, record: RecordId) -> Self {
+    pub fn new(copy: &'a Event, record: RecordId) -> Self {
         let forwarded = copy.headers.pairs().filter(|(name, _)| !is_removed(name));
-        let mut headers: Vec<_> = forwarded
-            .map(|(name, value)| (name.into(), value.into()))
-            .collect();
+        let mut headers: Vec<_> = forwarded.collect();
         let method = header(copy, METHOD_HEADER).filter(|it| *it != "POST");
-        headers.extend(method.map(|it| (METHOD_HEADER.into(), it.into())));
+        headers.extend(method.map(|it| (METHOD_HEADER, it)));
         // The fan-out is no hop, since it can't be part of a loop.
-        if let earlier @ 1.. = hops(copy).saturating_sub(1) {
-            headers.push((HOPS_HEADER.into(), earlier.to_string().into()));
-        }
+        let earlier_hops = hops(copy).saturating_sub(1);
+        let earlier_hops = (earlier_hops > 0).then(|| earlier_hops.to_string());
+        headers.extend(earlier_hops.as_deref().map(|it| (HOPS_HEADER, it)));
         let origin = match copy.origin {
             Origin::Request => Origin::Request,
             Origin::Replay { .. } => replay_in(record),
@@ -126,7 +121,7 @@ impl<'a> SharedEvent<'a> {
             origin,
             traceparent: header(copy, "traceparent").map(Box::from),
             query: query_of_copy(copy).into(),
-            ..with_headers(copy, headers)
+            ..copy.with_headers(PackedHeaders::new(&headers))
         };
         Self {
             copy,
@@ -166,11 +161,7 @@ impl<'a> SharedEvent<'a> {
 
     /// Returns one subscriber's copies. `event` is the request as that subscriber stores it.
     #[must_use]
-    pub(super) fn copies(
-        &self,
-        queues: &[CompiledQueue],
-        event: &EventWith<impl Headers>,
-    ) -> Copies {
+    pub(super) fn copies(&self, queues: &[CompiledQueue], event: &Event) -> Copies {
         let inputs = |source: &str, used| self.inputs(event, source, used);
         let mut copies = copies_with(queues, event, inputs);
         let run = header(self.copy, RESEND_HEADER);
@@ -187,27 +178,22 @@ impl<'a> SharedEvent<'a> {
         copies
     }
 
-    fn with_publishers_marks(&self, copy: &PackedEvent, run: Option<&str>) -> PackedEvent {
-        let mut copy = unpacked(copy);
-        let own = copy
-            .headers
+    fn with_publishers_marks(&self, copy: &Event, run: Option<&str>) -> Event {
+        let mut headers: Vec<_> = copy.headers.pairs().collect();
+        let own = headers
             .iter_mut()
-            .find(|(name, _)| **name == *RECEIVED_AT_HEADER);
+            .find(|(name, _)| *name == RECEIVED_AT_HEADER);
         if let Some(((_, own), stated)) = own.zip(header(self.copy, RECEIVED_AT_HEADER)) {
-            *own = stated.into();
+            *own = stated;
         }
+        let mut copy = copy.with_headers(PackedHeaders::new(&headers));
         if let Some(run) = run {
             mark_resent(&mut copy, run);
         }
-        packed(&copy)
+        copy
     }
 
-    fn inputs(
-        &self,
-        event: &EventWith<impl Headers>,
-        source: &str,
-        used: Scope,
-    ) -> Result<Inputs, String> {
+    fn inputs(&self, event: &Event, source: &str, used: Scope) -> Result<Inputs, String> {
         let parse = || parse_body(&self.request).map_err(|error| error.to_string());
         let body = || self.body.get_or_init(parse).clone();
         inputs_with_body(event, (&event.query, source), used, body)

@@ -28,9 +28,7 @@ fn event(id: &str, body: &str, headers: &[(&str, &str)]) -> Event {
         accepted_at: Millis(1_500),
         origin: Origin::Request,
         traceparent: None,
-        headers: headers
-            .map(|&(name, value)| (name.into(), value.into()))
-            .collect(),
+        headers: headers.copied().collect(),
         query: "".into(),
         body: body.to_owned().into(),
     }
@@ -38,7 +36,7 @@ fn event(id: &str, body: &str, headers: &[(&str, &str)]) -> Event {
 
 fn copy_of(event: &Event) -> Event {
     let queues = [queue_of("uid", "billing", None, None)];
-    base::unpacked(&copies(&queues, event).events[0])
+    copies(&queues, event).events.remove(0)
 }
 
 #[test]
@@ -139,11 +137,7 @@ fn headers_that_services_trust_are_removed() {
     let mut event = event("header/1", "{}", &headers);
     event.query = "a=1".into();
     let copy = copy_of(&event);
-    let headers: Vec<_> = copy
-        .headers
-        .iter()
-        .map(|(name, value)| (&**name, &**value))
-        .collect();
+    let headers: Vec<_> = copy.headers.pairs().collect();
     let id = header(&copy, WEBHOOK_ID_HEADER).unwrap();
     let expected = [
         ("content-type", "application/json"),
@@ -210,7 +204,7 @@ fn a_shared_event_gets_the_operations_of_a_webhook_and_its_message_names_them() 
     let when = SharingCondition::new("body.files.all(it, it != subscriber.namespace)").unwrap();
     let passes = |files| {
         let body = serde_json::json!({ "files": vec!["file"; files] }).to_string();
-        let copy = packed(&event("header/1", &body, &[]));
+        let copy = event("header/1", &body, &[]);
         let record = base::RecordId {
             log: base::LogId(1),
             position: base::Position(1),

@@ -8,7 +8,8 @@ use super::*;
 use crate::names;
 use api::observation::Severity;
 use base::{
-    Event, IngestorUid, Key, KeyHash, LetterId, LogId, Origin, PayloadDigest, Position, RecordId,
+    Event, IngestorUid, Key, KeyHash, LetterId, LogId, Origin, PackedHeaders, PayloadDigest,
+    Position, RecordId,
 };
 
 fn spec(fields: &serde_json::Value) -> DecisionSpec {
@@ -110,12 +111,12 @@ fn record(body: &str) -> Record {
             accepted_at: Millis(1_795_428_000_123),
             origin: Origin::Request,
             traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
-            headers: vec![
-                ("content-type".into(), "application/json".into()),
-                ("x-github-event".into(), "push".into()),
-                ("accept".into(), "a".into()),
-                ("accept".into(), "b".into()),
-            ],
+            headers: PackedHeaders::new(&[
+                ("content-type", "application/json"),
+                ("x-github-event", "push"),
+                ("accept", "a"),
+                ("accept", "b"),
+            ]),
             query: "a=1&b=x%20y&a=2".into(),
             body: Bytes::copy_from_slice(body.as_bytes()),
         },
@@ -177,7 +178,7 @@ fn words(verdicts: &[Verdict]) -> Vec<String> {
 fn one_or_many_records_are_split() {
     let list = |explode: &str, content_type: &str, body: &str| {
         let mut record = record(body);
-        record.event.headers[0].1 = content_type.into();
+        record.event.headers = PackedHeaders::new(&[("content-type", content_type)]);
         let compiled = compiled(json!({
             "explode": explode, "normalize": { "eventType": { "expression": "item.log" } },
         }));
@@ -406,7 +407,8 @@ fn json_and_form_give_same_event() {
         "details": { "text": { "expression": "json.decode(body.payload).alert.severity" } },
     } });
     let mut record = record("payload=%7B%22alert%22%3A%7B%22severity%22%3A%22high%22%7D%7D");
-    record.event.headers[0].1 = "application/x-www-form-urlencoded".into();
+    record.event.headers =
+        PackedHeaders::new(&[("content-type", "application/x-www-form-urlencoded")]);
     let decision = compiled(mapping).decide(&record);
     assert_eq!(decision.errors, []);
     let Verdict::Write(item) = &decision.items[0] else {
@@ -802,7 +804,7 @@ proptest! {
         let Ok(compiled) = Compiled::new(spec(&fields)) else { return Ok(()) };
         let mut event = record("");
         event.event.body = Bytes::from(body);
-        event.event.headers[0].1 = content_type.into();
+        event.event.headers = PackedHeaders::new(&[("content-type", content_type)]);
         event.event.query = query.into();
         event.event.accepted_at = Millis(at);
         event.event.event_id = event_id.into();

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cel::{AsJson, Budget, Literals, Value};
 
 use super::url::to_form;
-use base::PackedEvent;
+use base::Event;
 use decide::{forward, media};
 
 /// Words in media types that aren't JSON by their name, but may carry it, such as `application/x-ndjson`.
@@ -78,7 +78,7 @@ fn mismatch_of_json(essence: &str) -> Option<&'static str> {
 }
 
 /// Checks the sender's own body against the type that a Destination sets, which may also correct the sender's.
-pub(super) fn mismatch_of_original(copy: &PackedEvent, content_type: &str) -> Option<&'static str> {
+pub(super) fn mismatch_of_original(copy: &Event, content_type: &str) -> Option<&'static str> {
     let declared = media::essence(content_type)?;
     let original = media::essence(forward::header(copy, "content-type")?)?;
     let is_mismatch = match copy.body.trim_ascii_start().first()? {

@@ -3,7 +3,7 @@
 use cel::{Key, Literals, Value};
 use percent_encoding::percent_decode;
 
-use base::{Headers as _, PackedEvent};
+use base::Event;
 use decide::{forward, media};
 
 const NUMBER: &str = "a number may have changed, because it is too long, isn't finite, or differs from another one only after its 15th digit: have the sender write it as a string, or forward the body unshaped";
@@ -25,7 +25,7 @@ pub(super) enum Place {
 pub(super) fn find(
     result: &Value,
     place: Place,
-    copy: &PackedEvent,
+    copy: &Event,
     literals: &mut Literals,
 ) -> Option<&'static str> {
     if literals.take_has_changed_number() {
@@ -54,7 +54,7 @@ fn has_header_bytes(text: &str) -> bool {
     forward::original_value(text).len() != text.len()
 }
 
-fn has_invalid_utf8(copy: &PackedEvent) -> bool {
+fn has_invalid_utf8(copy: &Event) -> bool {
     let is_invalid = |encoded: &[u8]| percent_decode(encoded).decode_utf8().is_err();
     let essence = forward::header(copy, "content-type").and_then(media::essence);
     let query = forward::header(copy, forward::QUERY_HEADER).unwrap_or_default();

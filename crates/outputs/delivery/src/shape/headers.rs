@@ -9,7 +9,7 @@ use http::{
 
 use super::{Compiler, Evaluator, Expression, InvalidField, Place, to_text};
 use api::destination::{DestinationReason, Http, MAX_HEADER_VALUE, RequestHeader};
-use base::{Headers as _, PackedEvent};
+use base::Event;
 use decide::forward;
 use verify::Descriptor;
 
@@ -140,7 +140,7 @@ impl HeaderRules {
 
     pub(super) fn apply(
         &self,
-        copy: &PackedEvent,
+        copy: &Event,
         secrets: &[HeaderValue],
         evaluator: &mut Evaluator<'_>,
     ) -> Result<HeaderMap, String> {

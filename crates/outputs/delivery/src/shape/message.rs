@@ -7,7 +7,7 @@ use super::{
     Compiler, Evaluator, Expression, HeaderRules, InvalidField, Place, parses_large_body, to_parts,
 };
 use api::destination::{Kafka, Nats, RequestHeader};
-use base::{Headers as _, PackedEvent};
+use base::Event;
 use decide::forward;
 
 /// Longest text that `tokens` adds to a subject, in bytes. A server closes the connection for a line of over 4 KiB.
@@ -24,7 +24,7 @@ pub struct MessageShape {
 
 #[derive(Debug)]
 pub struct Message {
-    pub copy: PackedEvent,
+    pub copy: Event,
     /// Result of `tokens`, each behind a `.`.
     pub subject_suffix: String,
     /// Says which value doesn't arrive as its sender wrote it.
@@ -70,7 +70,7 @@ impl MessageShape {
 
     /// Returns whether [`MessageShape::message`] parses a large body for this copy.
     #[must_use]
-    pub fn is_slow_for(&self, copy: &PackedEvent) -> bool {
+    pub fn is_slow_for(&self, copy: &Event) -> bool {
         parses_large_body(self.uses, copy)
     }
 
@@ -78,11 +78,7 @@ impl MessageShape {
     ///
     /// # Errors
     /// An expression fails on this event, or gives something that can't be sent.
-    pub fn message(
-        &self,
-        mut copy: PackedEvent,
-        secrets: &[HeaderValue],
-    ) -> Result<Message, String> {
+    pub fn message(&self, mut copy: Event, secrets: &[HeaderValue]) -> Result<Message, String> {
         let (mut subject_suffix, mut warning) = (String::new(), None);
         if self.tokens.is_some() || !self.headers.is_empty() {
             let mut evaluator = Evaluator::new(self.receiver, self.uses, &copy)?;
@@ -101,7 +97,8 @@ impl MessageShape {
             warning = evaluator.warning;
             let kept = copy.headers.pairs();
             let kept = kept.filter(|(name, _)| !self.headers.replaces(name));
-            copy.headers = kept.chain(own.pairs()).collect();
+            let own = own.iter().map(|(name, value)| (name.as_str(), &**value));
+            copy.headers = kept.chain(own).collect();
         }
         Ok(Message {
             copy,

@@ -12,7 +12,7 @@ fn shape(mut spec: Json) -> Result<Shape, InvalidField> {
     Shape::new(&serde_json::from_value(spec).unwrap())
 }
 
-fn copy(body: &Json) -> PackedEvent {
+fn copy(body: &Json) -> Event {
     let headers = [
         ("content-type", "application/json; charset=utf-8"),
         ("x_team", "the sender's"),
@@ -21,7 +21,7 @@ fn copy(body: &Json) -> PackedEvent {
         ("zen-ingestor", "shop/hook"),
         ("zen-query", "order=a%26b"),
     ];
-    PackedEvent {
+    Event {
         ingestor: IngestorUid("uid/billing".into()),
         spec: SpecDigest([0; 32]),
         event_id: "1".into(),

@@ -17,7 +17,7 @@ use api::{
     decision::{Identity, QueueEntry},
 };
 use base::{
-    Event, Group, IngestorUid, Millis, Origin, PackedEvent, PayloadDigest, RecordId, SpecDigest,
+    Event, Group, IngestorUid, Millis, Origin, PackedHeaders, PayloadDigest, RecordId, SpecDigest,
     locks::FairLock, testing::disk::SimDisk,
 };
 use decide::forward::{
@@ -26,10 +26,10 @@ use decide::forward::{
     records::{Arrival, EventRecords},
 };
 use journal::{
-    Journal as _,
-    facts::SubscriptionReport,
+    port::Log as _,
     wal::{Options, Wal, simulated::run_committer},
 };
+use reports::facts::SubscriptionReport;
 
 /// What the API server has.
 pub(super) struct Manifests {
@@ -78,17 +78,12 @@ pub(super) fn shared_copy(number: usize, body: &Value, accepted_at: Millis) -> E
         accepted_at,
         origin: Origin::Request,
         traceparent: None,
-        headers: vec![("content-type".into(), "application/json".into())],
+        headers: PackedHeaders::new(&[("content-type", "application/json")]),
         query: "".into(),
         body: body.to_string().into(),
     };
-    let records = EventRecords::new(
-        base::packed(&request),
-        Arrival::Request(None),
-        &publisher,
-        true,
-    );
-    base::unpacked(&records.group.copies[0])
+    let records = EventRecords::new(request.clone(), Arrival::Request(None), &publisher, true);
+    records.group.copies[0].clone()
 }
 
 pub(super) fn destination() -> Name {
@@ -167,7 +162,7 @@ impl Gateway {
         };
         let wal =
             Wal::open_manual(Arc::new(disk.clone()), options, Arc::clone(clock), seed).unwrap();
-        let (queues, board) = (wal.forward_queues().unwrap(), Arc::<Board>::default());
+        let (queues, board) = (wal.forward_queues(), Arc::<Board>::default());
         let host = Arc::new(Surroundings {
             large_body_lock: FairLock::default(),
             wal: Arc::clone(&wal),
@@ -184,7 +179,7 @@ impl Gateway {
             Arc::clone(clock),
             &Registry::new(),
         );
-        let (running, committed) = (fan_out.unwrap().unwrap(), Arc::clone(&wal));
+        let (running, committed) = (fan_out.unwrap(), Arc::clone(&wal));
         // A kill loses what is staged during a turn.
         let turn = || sleep(Duration::from_millis(15));
         let sync = || sleep(Duration::from_millis(5)).map(Ok);
@@ -303,11 +298,11 @@ struct OneQueue(IngestorUid, SpecDigest, CompiledQueue);
 
 impl Inlet for OneQueue {
     fn groups(&self, shared: &SharedEvent<'_>, now: Millis) -> Vec<Group> {
-        let event = PackedEvent {
+        let event = Event {
             ingestor: self.0.clone(),
             spec: self.1,
             key: Some(shared.key(now)),
-            ..base::packed(shared.request())
+            ..shared.request().clone()
         };
         let queues = std::slice::from_ref(&self.2);
         writes_of(EventRecords::new(event, Arrival::Shared(shared), queues, true).group)
@@ -317,5 +312,5 @@ impl Inlet for OneQueue {
         true
     }
 
-    fn note_stored(&self, _: &PackedEvent, _: &[Group], _: RecordId) {}
+    fn note_stored(&self, _: &Event, _: &[Group], _: RecordId) {}
 }

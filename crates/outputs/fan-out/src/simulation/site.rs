@@ -25,7 +25,10 @@ use decide::forward::{
     header,
     owed::{OWED_HEADER, debts_of},
 };
-use journal::{DeadLetter, Journal as _};
+use journal::{
+    DeadLetter,
+    port::{Letters as _, Log as _},
+};
 
 pub(super) const TEAMS: [&str; 2] = ["a", "b"];
 
@@ -171,7 +174,7 @@ impl Site {
             match self
                 .gateway
                 .wal
-                .append(shared_copy(self.accepted, &body, self.now()))
+                .append(&shared_copy(self.accepted, &body, self.now()).into(), None)
                 .await
             {
                 Ok(_) => self.accepted += 1,
@@ -229,7 +232,7 @@ impl Site {
         let events = self.gateway.queues.read(queue, &positions).await.unwrap();
         positions
             .into_iter()
-            .zip(events)
+            .zip(events.into_iter().map(|it| it.map(|it| it.event)))
             .filter_map(|(at, it)| Some((at, it?)))
             .collect()
     }

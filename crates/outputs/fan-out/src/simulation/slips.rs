@@ -10,7 +10,6 @@ use base::{
         seeded::Seeded,
     },
 };
-use journal::Journal as _;
 use serde_json::{Value, json};
 
 use super::{
@@ -21,6 +20,7 @@ use super::{
     variable,
 };
 use crate::mistakes::Mistake::*;
+use journal::port::Log as _;
 
 const OVER_AN_HOUR: Duration = Duration::from_mins(61);
 
@@ -206,8 +206,8 @@ fn a_deleted_namespace_is_owed_nothing() {
 fn unreadable_names_make_a_dead_letter() {
     tell(&[&UnreadableNamesMeanAll], async |site| {
         let mut event = shared_copy(0, &json!({}), site.now());
-        event.headers.push(("zen-owed".into(), "a/hook".into()));
-        site.gateway.wal.append(event).await.unwrap();
+        event.headers = event.headers.with([("zen-owed", "a/hook")]);
+        site.gateway.wal.append(&event.into(), None).await.unwrap();
         site.rest().await;
         require!(site.got["a"].is_empty() && site.letters().await.len() == 1);
         Ok(())
@@ -270,7 +270,7 @@ fn stored_cursors_become_names() {
         });
         let roster = json!({ "offered": up_to(waiting[2].0.0), "teams": teams });
         let file = json!({ "format": 1, "log": site.gateway.wal.log(), "destinations": { "platform/teams": roster } });
-        let log = site.gateway.queues.fan_out().unwrap();
+        let log = site.gateway.queues.fan_out();
         log.save_cursors(file.to_string().into()).await.unwrap();
         site.kill().await;
         site.kill().await;

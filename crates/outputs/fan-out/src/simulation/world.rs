@@ -22,7 +22,7 @@ use base::{
     testing::{clock::RuntimeClock, disk::SimDisk, seeded::Seeded},
     time::Clock,
 };
-use journal::Journal as _;
+use journal::port::{Endpoints as _, Log as _};
 
 const WHEN: &str = "subscriber.namespace == 'even' ? body.even : subscriber.namespace == 'picky' ? body.picky : true";
 
@@ -204,7 +204,7 @@ impl World {
             }
             gateway
                 .wal
-                .append(shared_copy(number, &body, self.clock.now()))
+                .append(&shared_copy(number, &body, self.clock.now()).into(), None)
         });
         for (number, result) in (first..).zip(join_all(appends).await) {
             self.ledger.lock().bursts[number] = result.is_ok().then_some(first);
@@ -242,7 +242,7 @@ impl World {
         }
         let limit = |it: &Arc<Gateway>| {
             it.board
-                .order_limit(&*it.queues.fan_out().unwrap(), &identity(&team.uid(0)))
+                .order_limit(&*it.queues.fan_out(), &identity(&team.uid(0)))
         };
         let limits = gateways
             .iter()
@@ -283,7 +283,7 @@ impl World {
             let Ok(mut read) = gateways[journal].queues.read(&queue, &[position]).await else {
                 return;
             };
-            let Some(event) = read.remove(0) else {
+            let Some(event) = read.remove(0).map(|it| it.event) else {
                 continue;
             };
             self.note_arrival(team, event.event_id.parse().unwrap(), (journal, position));

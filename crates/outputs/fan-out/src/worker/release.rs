@@ -23,7 +23,8 @@ use api::{
 };
 use base::{Letter, Millis, Position, QueueId, planted};
 use decide::forward::owed::{UnreadableNames, with_debts};
-use journal::{facts::ForwardProblem, forward::MAX_DEFERRAL};
+use journal::forward::MAX_DEFERRAL;
+use reports::facts::ForwardProblem;
 
 /// An event of the turn.
 pub(super) struct Judged {
@@ -220,9 +221,7 @@ impl Worker<'_> {
     }
 
     async fn drop_events(&mut self, dropped: &[Judged], feeds: &Feeds) -> Result<(), TurnError> {
-        let Some(journal) = self.fan_out.queues.erasure() else {
-            return Ok(());
-        };
+        let journal = self.fan_out.queues.erasure();
         for (queue, positions) in positions_by_queue(dropped) {
             journal.discard_copies(&queue, &positions).await?;
             self.reporter.note_own_drops(&queue, positions.len());

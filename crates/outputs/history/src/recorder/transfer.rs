@@ -163,11 +163,7 @@ impl Transfer<'_> {
             let (batch, rest) = chunk.split_at(count_to_reach(chunk, max_bytes));
             let _writing = history.recorder.limits.writing.lock(namespace).await;
             let positions = positions_of(batch);
-            let events = history
-                .gateway
-                .queues
-                .read_stored(queue, &positions)
-                .await?;
+            let events = history.gateway.queues.read(queue, &positions).await?;
             let events = positions.into_iter().zip(events);
             let events = events.filter_map(|(position, event)| Some((position, event?)));
             let events = events.collect();

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use super::{Owner, Store};
 use base::{IngestorUid, Millis};
-use journal::facts::HistoryState;
+use reports::facts::HistoryState;
 
 #[derive(Debug, Default)]
 pub(super) struct Agenda {

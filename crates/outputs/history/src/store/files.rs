@@ -28,7 +28,7 @@ use api::ingestor::{
 use base::{IngestorUid, Millis, Position, disk::DiskFile};
 use decide::text::clip;
 use delivery::attempts::{AttemptLine, accepted_at_of};
-use journal::facts::{ForwardProblem, HistoryState};
+use reports::facts::{ForwardProblem, HistoryState};
 
 /// Time by which an event may have been accepted before the beginning of its file, in milliseconds. A webhook's events
 /// are never further out of order, unless a clock jumps.

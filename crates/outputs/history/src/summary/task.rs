@@ -63,8 +63,8 @@ impl History {
         self.with_store(move |store| store.add_summary(&name, &content))
             .await
             .transpose()?;
-        if let Some(log) = queues.erasure().filter(|_| large_turn.is_some()) {
-            log.sync().await.map_err(io::Error::other)?;
+        if large_turn.is_some() {
+            queues.erasure().sync().await.map_err(io::Error::other)?;
         }
         Ok(took.min(MAX_COUNTED_TIME))
     }

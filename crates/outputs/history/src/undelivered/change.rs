@@ -286,7 +286,7 @@ impl Undelivered<'_> {
         };
         let copy = gateway
             .queues
-            .read_stored(queue, &[position])
+            .read(queue, &[position])
             .await?
             .pop()
             .flatten();

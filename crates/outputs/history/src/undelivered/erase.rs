@@ -114,7 +114,6 @@ impl Undelivered<'_> {
             return Err(failed(why));
         }
         let log = gateway.queues.erasure();
-        let log = log.ok_or_else(|| failed("the journal has no such function"))?;
         let chosen = Chosen::new(events, self.scope.namespace_created_at);
         let _alone = if request.dry_run {
             None
@@ -228,10 +227,7 @@ impl Undelivered<'_> {
         for queue in self.filled_queues() {
             for position in queues.waiting_accepted_at(&queue, &times) {
                 // One at a time, since each may have 25 MiB.
-                let copies = queues
-                    .read_stored(&queue, &[position])
-                    .await
-                    .map_err(failed)?;
+                let copies = queues.read(&queue, &[position]).await.map_err(failed)?;
                 for copy in copies.into_iter().flatten().map(|it| it.event) {
                     let indexes = chosen.indexes_of(copy.accepted_at, &copy.event_id);
                     found.extend(indexes.into_iter().map(|event| FoundCopy {

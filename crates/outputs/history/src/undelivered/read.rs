@@ -11,7 +11,7 @@ use crate::{
     filter::Filter,
     search::{MAX_BYTES, MAX_EVENTS},
 };
-use base::{Event, IngestorUid, LetterId, Millis, Position, QueueId, RecordId, unpacked};
+use base::{Event, IngestorUid, LetterId, Millis, Position, QueueId, RecordId};
 use decide::forward::{
     WEBHOOK_ID_HEADER, header,
     owed::{OWED_HEADER, debts_of},
@@ -87,7 +87,7 @@ impl Candidate {
             event.query = query_of_copy(&event).into();
             let debts = debts_of(&event).into_iter().flatten().flatten();
             delivery.subscribers = debts.map(|it| (it.team.to_string(), it.state())).collect();
-            event.headers.retain(|(name, _)| **name != *OWED_HEADER);
+            event.headers = event.headers.without(OWED_HEADER);
         }
         let kept = KeptEvent {
             id,
@@ -169,19 +169,15 @@ impl Undelivered<'_> {
         let (mut candidates, log) = (Vec::new(), filter.log);
         for (queue, ingestor) in wanted {
             let positions = chosen.remove(&queue).unwrap_or_default();
-            let copies = queues
-                .read_stored(&queue, &positions)
-                .await
-                .map_err(|error| {
-                    Refusal::Unavailable(format!(
-                        "cannot read the waiting events of {ingestor}: {error}"
-                    ))
-                })?;
+            let copies = queues.read(&queue, &positions).await.map_err(|error| {
+                Refusal::Unavailable(format!(
+                    "cannot read the waiting events of {ingestor}: {error}"
+                ))
+            })?;
             for (position, copy) in positions.into_iter().zip(copies) {
                 let id = RecordId { log, position };
-                candidates.extend(
-                    copy.map(|it| Candidate::waiting(id, unpacked(&it.event), ingestor.clone())),
-                );
+                candidates
+                    .extend(copy.map(|it| Candidate::waiting(id, it.event, ingestor.clone())));
             }
         }
         candidates.sort_by_key(|it| std::cmp::Reverse(it.kept.id.position));

@@ -31,9 +31,9 @@ use self::{
 use super::{health::problem, secrets::Versions, send_result::SendResult};
 use crate::pool::{Member, Permit};
 use api::destination::DestinationReason;
-use base::{Millis, PackedEvent, quote::Quote};
+use base::{Event, Millis, quote::Quote};
 use delivery::{schedule::Failure, shape::Message};
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// Maximum number of events that one queue has under way.
 pub(super) const MAX_UNDER_WAY: usize = 4_096;
@@ -158,7 +158,7 @@ impl BrokerReceiver {
 
     pub(super) async fn send(
         &self,
-        copy: PackedEvent,
+        copy: Event,
         now: Millis,
         warning: &mut Option<String>,
         quote: &mut Option<Quote>,

@@ -10,8 +10,8 @@ use base::{
 };
 use decide::text::clip;
 use delivery::shape::InvalidField;
-use journal::{facts::ForwardProblem, outgoing::NotSent};
 use ops::escaped::is_terminal_control;
+use reports::{facts::ForwardProblem, outgoing::NotSent};
 
 /// Time for which a queue must have failed to count as behind. Shorter failures mostly end by themselves.
 pub(super) const BEHIND_AFTER: Duration = Duration::from_secs(10);

@@ -41,9 +41,10 @@ use api::{
     Destination,
     destination::{DestinationReason, Http},
 };
-use base::{Millis, PackedEvent, blocking::run_blocking_if, pool::FairPool, time::Clock};
+use base::{Event, Millis, blocking::run_blocking_if, pool::FairPool, time::Clock};
 use delivery::{reply::MAX_REPLY_BYTES, schedule::Failure, shape::Warning, shares::Limit};
-use journal::{LARGE_EVENT_BYTES, facts::ForwardProblem};
+use journal::LARGE_EVENT_BYTES;
+use reports::facts::ForwardProblem;
 
 /// Maximum number of connections of all queues that stay open between two requests. Others are closed.
 pub(super) const MAX_IDLE_CONNECTIONS: u32 = 1_024;
@@ -226,7 +227,7 @@ impl HttpReceiver {
     /// Makes the request for the copy of an event, signs it with the time `now`, and sends it.
     pub(super) async fn send(
         &self,
-        copy: PackedEvent,
+        copy: Event,
         now: Millis,
         notes: AttemptNotes<'_>,
         reply: Option<&mut ReplyExchange>,
@@ -271,7 +272,7 @@ impl HttpReceiver {
     /// Returns the request, and the token in it. An event that can't be shaped or signed fails, and holds up no other.
     async fn signed_request(
         &self,
-        copy: PackedEvent,
+        copy: Event,
         now: Millis,
         warning: &mut Option<String>,
     ) -> Result<(SignedRequest, Option<HeaderValue>), SendResult> {
@@ -310,7 +311,7 @@ impl HttpReceiver {
             .unwrap_or_default()
     }
 
-    async fn shape(&self, copy: &PackedEvent) -> Result<Request<Bytes>, String> {
+    async fn shape(&self, copy: &Event) -> Result<Request<Bytes>, String> {
         if !self.settings.shape.is_slow_for(copy) {
             return self.settings.request(copy);
         }

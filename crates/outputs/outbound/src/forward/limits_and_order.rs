@@ -16,7 +16,7 @@ use base::{
     time::Clock,
 };
 use delivery::shares::Limit;
-use journal::pace::{Ask, PaceAnswer, Paced, Subject};
+use reports::pace::{Ask, PaceAnswer, Paced, Subject};
 
 /// Time for which a limiter outlasts its queues, as while their Secret is missing. It is the longest `period`.
 const UNUSED_KEPT_FOR: Duration = Duration::from_hours(1);

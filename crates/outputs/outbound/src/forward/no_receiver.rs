@@ -1,8 +1,8 @@
 //! Says why a queue has no receiver, which decides whether its events wait or are given up.
 
 use super::objects::is_absent;
-use journal::facts::ForwardProblem;
 use ops::kube::failure::Failure;
+use reports::facts::ForwardProblem;
 
 pub(super) struct NoReceiver {
     pub(super) cause: NoReceiverCause,

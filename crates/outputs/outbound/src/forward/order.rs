@@ -55,7 +55,7 @@ pub(super) struct Orders {
     open_writes: Arc<OpenWrites>,
     ingestors: Arc<dyn IngestorTable>,
     board: Arc<fan_out::Board>,
-    fan_out_log: Option<Arc<dyn FanOutLog>>,
+    fan_out_log: Arc<dyn FanOutLog>,
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
 }
@@ -189,10 +189,7 @@ impl Orders {
         let state = self.state.lock();
         let order = state.order_by_queue.get(asked).unwrap_or(asked);
         let ingestor = state.ingestor_by_order.get(order)?;
-        let of_publishers = match self.fan_out_log.as_deref() {
-            Some(log) => self.board.publisher_queues(log, ingestor),
-            None => Vec::new(),
-        };
+        let of_publishers = self.board.publisher_queues(&*self.fan_out_log, ingestor);
         let queues = state
             .queues_by_order
             .get(order)?
@@ -205,7 +202,7 @@ impl Orders {
     fn fan_out_limit(&self, asked: &QueueId) -> Option<Millis> {
         let state = self.state.lock();
         let order = state.order_by_queue.get(asked).unwrap_or(asked);
-        let log = self.fan_out_log.as_deref()?;
+        let log = &*self.fan_out_log;
         let Some(ingestor) = state.ingestor_by_order.get(order) else {
             // The empty queue of a deleted subscriber is forgotten, while its queue in another journal may have later events.
             let (owner, _) = order
@@ -271,10 +268,7 @@ impl Orders {
         };
         !unknown.0.starts_with(ORDER_ID_PREFIX)
             && now < *first_asked_at + MAX_WATCH_LAG
-            && (self
-                .fan_out_log
-                .as_deref()
-                .is_some_and(|log| self.board.may_owe_events(log))
+            && (self.board.may_owe_events(&*self.fan_out_log)
                 || state.order_by_queue.keys().any(is_candidate))
     }
 

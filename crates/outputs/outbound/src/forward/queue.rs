@@ -45,8 +45,8 @@ use delivery::{
     pace::Outcome,
     schedule::{Attempt, AttemptEnd, Limits, Schedule},
 };
-use journal::facts::ForwardProblem;
 use ops::queue_requests::{Inbox, QueueAction, QueueAnswer, QueueRequest};
+use reports::facts::ForwardProblem;
 
 /// Wait after the journal has failed, or has had no room for a dead letter.
 const JOURNAL_RETRY: Duration = Duration::from_secs(5);

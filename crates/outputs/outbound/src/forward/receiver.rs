@@ -11,7 +11,7 @@ use super::{
     send_result::SendResult,
 };
 use api::destination::DestinationReason;
-use base::{Millis, Origin, PackedEvent, quote::Quote, time::Clock};
+use base::{Event, Millis, Origin, quote::Quote, time::Clock};
 use decide::forward::received_at;
 use delivery::{
     attempts::AttemptLine,
@@ -56,7 +56,7 @@ pub(super) struct AttemptNotes<'a> {
 
 impl Receiver {
     /// Returns whether an event is older than `expireAfter`. A replay or a resend is somebody's decision, and stays.
-    pub(super) fn has_expired(&self, copy: &PackedEvent, clock: &dyn Clock) -> bool {
+    pub(super) fn has_expired(&self, copy: &Event, clock: &dyn Clock) -> bool {
         let Self::Http(http) = self else {
             return false;
         };
@@ -117,7 +117,7 @@ impl Receiver {
     /// Sends an event, and records a service's answer in the attempt's `notes` and `reply`.
     pub(super) async fn send(
         &self,
-        copy: PackedEvent,
+        copy: Event,
         now: Millis,
         notes: AttemptNotes<'_>,
         reply: Option<&mut ReplyExchange>,

@@ -22,7 +22,7 @@ use api::{
     destination::{BrokerTls, DestinationReason, RequestHeader, ValueRef},
 };
 use delivery::shape::header_value;
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// The Destination's generation and the `resourceVersion` of each Secret of which a receiver was made.
 #[derive(Debug, Default, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Defines how an attempt to send an event can end, for every kind of receiver.
 
 use delivery::schedule::Failure;
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 pub(super) enum SendResult {
     Accepted,

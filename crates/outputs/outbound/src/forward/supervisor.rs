@@ -31,11 +31,8 @@ use super::{
 };
 use api::destination::DestinationReason;
 use base::{HISTORY_QUEUE, IngestorUid, Millis, Position, QueueId};
-use journal::{
-    Tally,
-    facts::{ForwardState, LetterReport},
-    forward::LetterCounts,
-};
+use journal::{Tally, forward::LetterCounts};
+use reports::facts::{ForwardState, LetterReport};
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
 

@@ -13,7 +13,7 @@ use base::time::Clock;
 use delivery::pace::{
     Diagnosis, NextAttempt, Outcome, PaceState, Pacer, Request, Settings, Source, Verdict, Wait,
 };
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// The windows of all journals in a process, by the Destination's UID. Each lasts as long as one of its queues.
 #[derive(Default)]

@@ -14,7 +14,7 @@ use tracing::info;
 
 use super::client::Client;
 use api::ingestor::HookProvider;
-use journal::facts::HookReport;
+use reports::facts::HookReport;
 
 /// Maximum number of pages of the list of hooks. GitLab allows 100 hooks for a project, and GitHub 20 for an event.
 const MAX_HOOK_PAGES: usize = 10;

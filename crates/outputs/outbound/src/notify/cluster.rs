@@ -8,8 +8,8 @@ use kube::Client;
 
 use crate::target::errors::not_sent;
 use api::destination::DestinationReason;
-use journal::outgoing::NotSent;
 use ops::kube::call;
+use reports::outgoing::NotSent;
 
 /// Every cluster has this namespace, and nobody can delete it.
 const PERMANENT_NAMESPACE: &str = "kube-system";

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::target::{SignedRequest, Target, errors::cannot_build};
 use api::{annotations::HOPS_HEADER, receiver::ReceiverSpec};
 use decide::{forward::WEBHOOK_ID_HEADER, text::clip};
-use journal::outgoing::NotSent;
+use reports::outgoing::NotSent;
 
 /// Longest key of an incident that PagerDuty takes, in characters.
 const MAX_INCIDENT_KEY: usize = 255;

@@ -13,8 +13,8 @@ use crate::{
 };
 use api::destination::DestinationReason;
 use base::{Millis, quote::Quote};
-use journal::outgoing::{Answer, NotSent};
 use ops::last_refusals::Refusal;
+use reports::outgoing::{Answer, NotSent};
 
 const NO_INCOMING_WEBHOOK: &str = "but hasn't posted the message. The Secret needs the URL of an Incoming Webhook, such as https://hooks.slack.com/services/…";
 

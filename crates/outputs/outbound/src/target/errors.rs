@@ -3,8 +3,8 @@
 use std::io::ErrorKind;
 
 use api::{DestinationSpec, annotations::DELIVER_TO, destination::DestinationReason};
-use journal::outgoing::NotSent;
 use ops::kube::failure::Failure;
+use reports::outgoing::NotSent;
 
 /// Returns the error for a message that the gateway holds back, with reason and message for the condition `Ready`.
 pub(crate) fn not_sent(reason: DestinationReason, message: &str) -> NotSent {
@@ -39,7 +39,7 @@ pub(crate) fn secret_read_error(failure: &Failure, namespace: &str, name: &str) 
         Some(403) => {
             let message = format!(
                 "gateways may not read Secret {namespace}/{name}: {}",
-                journal::facts::how_to_grant("secret", name)
+                reports::facts::how_to_grant("secret", name)
             );
             not_sent(DestinationReason::SecretForbidden, &message)
         }

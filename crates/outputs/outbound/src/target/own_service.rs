@@ -10,8 +10,8 @@ use kube::ResourceExt as _;
 use super::{Target, errors::not_sent};
 use api::{annotations::DELIVER_TO, destination::DestinationReason, names::is_subdomain};
 use base::condition::Condition;
-use journal::outgoing::NotSent;
 use ops::kube::failure::Failure;
+use reports::outgoing::NotSent;
 
 /// The permission of each namespace to deliver to its own Services.
 #[derive(Clone, Debug)]

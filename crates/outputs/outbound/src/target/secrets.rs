@@ -13,7 +13,7 @@ use api::{
     receiver::ReceiverSpec,
 };
 use base::secret::trimmed;
-use journal::outgoing::NotSent;
+use reports::outgoing::NotSent;
 use verify::{Descriptor, GuessedKeys, SecretBytes, basic};
 
 /// Types of Secrets that nobody means to send anywhere: keys of accounts and servers, and releases of Helm.

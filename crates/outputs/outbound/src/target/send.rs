@@ -14,7 +14,7 @@ use super::{
 use crate::redact::redacted_quote;
 use api::destination::DestinationReason;
 use base::quote::Quote;
-use journal::outgoing::NotSent;
+use reports::outgoing::NotSent;
 
 /// Limits for a receiver's response. Slack answers within a second.
 pub(crate) const RESPONSE_LIMITS: Bounds = Bounds {

@@ -6,9 +6,9 @@ use http_body_util::Full;
 
 use super::{Target, errors::not_sent};
 use api::{destination::DestinationReason, receiver::ReceiverSpec};
-use base::PackedEvent;
+use base::Event;
 use delivery::sign::{Attempt, Credentials, Signer};
-use journal::outgoing::NotSent;
+use reports::outgoing::NotSent;
 
 pub(crate) struct SignedRequest {
     pub(crate) request: Request<Full<Bytes>>,
@@ -32,7 +32,7 @@ impl Target {
     pub(crate) fn sign_forwarded(
         &self,
         request: Request<Bytes>,
-        copy: &PackedEvent,
+        copy: &Event,
         now: i64,
     ) -> Result<SignedRequest, NotSent> {
         self.sign_with(request, |signer, request| {

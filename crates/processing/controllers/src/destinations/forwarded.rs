@@ -28,7 +28,7 @@ use api::{
     ingestor::{Followed, ForwardStatus},
 };
 use base::{Bucket, DestinationUid, Millis};
-use journal::facts::ForwardState;
+use reports::facts::ForwardState;
 
 /// Shortest time between two looks at the Ingestors. Their counts change every five seconds at most.
 const CHECK_EVERY: Duration = Duration::from_secs(1);

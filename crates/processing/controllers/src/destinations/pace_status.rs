@@ -9,7 +9,7 @@ use crate::{Context, conditions::ConditionState, events::Events};
 use api::{Destination, Ingestor, destination::DestinationReason};
 use base::{DestinationUid, IngestorUid, QueueId};
 use delivery::lanes::ORDER_BROKEN;
-use journal::facts::ForwardState;
+use reports::facts::ForwardState;
 
 #[derive(Default)]
 pub(super) struct Pacing {

@@ -19,7 +19,7 @@ pub(super) use self::destination::PacedDestination;
 use self::{clocks::Clocks, ordered_queue::Gateways};
 use crate::{Context, Gateway};
 use base::{Bucket, DestinationUid, LogId, wait::sleep_until};
-use journal::pace::{Ask, MAX_ASKS, PaceRequest, Subject};
+use reports::pace::{Ask, MAX_ASKS, PaceRequest, Subject};
 
 const CALL_TIMEOUT: Duration = Duration::from_secs(1);
 

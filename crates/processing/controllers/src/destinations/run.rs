@@ -40,11 +40,9 @@ use base::{
     wait::{await_and_clear, sleep_until},
 };
 use informer::Informer;
-use journal::{
-    batch::BatchError,
-    outgoing::{Answer, NotSent, SendRequest},
-};
+use journal::batch::BatchError;
 use ops::kube::call;
+use reports::outgoing::{Answer, NotSent, SendRequest};
 
 /// How often to look for a gateway that can send, and to check whether the Destination's status must be written.
 pub(super) const POLL_EVERY: Duration = Duration::from_millis(200);

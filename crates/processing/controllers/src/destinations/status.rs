@@ -22,7 +22,7 @@ use api::{
     receiver::ReceiverSpec,
 };
 use base::{LogId, Millis, older_messages::remove_quote};
-use journal::outgoing::Answer;
+use reports::outgoing::Answer;
 
 /// How often a busy Destination's progress is written. If gateway and core both die, later messages are sent again.
 const BUSY_STATUS_INTERVAL: Duration = Duration::from_secs(5);

@@ -2,7 +2,7 @@ use futures::future::BoxFuture;
 
 use super::*;
 use base::time::{Clock, SystemClock};
-use journal::{
+use reports::{
     facts::IngestorState,
     outgoing::{Answer, NotSent, SendRequest},
     pace::{PaceAnswer, PaceRequest},

@@ -294,7 +294,8 @@ impl Source {
             .into_iter()
             .map(|(object, headers)| {
                 let mut event = to_event(object);
-                event.headers.extend(headers);
+                let more = headers.iter().map(|(name, value)| (&**name, &**value));
+                event.headers = event.headers.with(more);
                 event
             });
         let events: Vec<_> = events.collect();

@@ -14,7 +14,7 @@ use crate::status::{
 };
 use base::{IngestorUid, LogId};
 use controllers::{Gateway as _, JournalRole, RecentGateway};
-use journal::facts::IngestorState;
+use reports::facts::IngestorState;
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
 #[derive(Debug)]

@@ -6,9 +6,12 @@ use base::{
     testing::{clock::ManualClock, disk::SimDisk},
 };
 use journal::{
+    changes::{ChangeSet, Cursor},
+    wal::{Options, Wal},
+};
+use reports::{
     Local,
     facts::{FactSource, HookReport, IngestorState},
-    wal::{Options, Wal},
 };
 
 const STORED: JournalRole = JournalRole::Stored {
@@ -40,6 +43,14 @@ impl FactSource for Troubled {
 
     fn all(&self) -> Vec<(IngestorUid, IngestorState)> {
         Vec::new()
+    }
+
+    fn why_incomplete(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>) {
+        (cursor, ChangeSet::All)
     }
 
     fn changes(&self) -> watch::Receiver<u64> {

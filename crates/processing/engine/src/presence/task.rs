@@ -19,7 +19,10 @@ use api::{
     annotations::{ABSENT_LABEL, INGESTOR_UID, UNTIL_ABSENT_FOR},
     observation::{Resource, Severity},
 };
-use base::{IngestorUid, LogId, Millis, PayloadDigest, Position, Record, RecordId, SpecDigest};
+use base::{
+    IngestorUid, LogId, Millis, PackedHeaders, PayloadDigest, Position, Record, RecordId,
+    SpecDigest,
+};
 use controllers::{Context, conditions::parse_time, watched};
 use decide::pipeline::Compiled;
 use feed::{Object, SourceError};
@@ -350,15 +353,14 @@ fn created_at(report: &Object) -> Millis {
 
 /// Returns the event that a report becomes in a journal. The names of findings depend on neither its id nor its place.
 fn record_of(uid: &IngestorUid, report: &Object, now: Millis) -> Record {
-    let packed = base::new_event(
+    let mut event = base::new_event(
         uid.clone(),
         report.id().into(),
         None,
         PayloadDigest([0; 32]),
         report.body.clone(),
     );
-    let headers = vec![("content-type".into(), "application/json".into())];
-    let mut event = base::with_headers(&packed, headers);
+    event.headers = PackedHeaders::new(&[("content-type", "application/json")]);
     event.accepted_at = now;
     let id = RecordId {
         log: LogId(0),

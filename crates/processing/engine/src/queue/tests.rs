@@ -4,7 +4,7 @@ use bytes::Bytes;
 use proptest::prelude::*;
 use serde_json::json;
 
-use base::{Letter, PayloadDigest};
+use base::{Letter, PackedHeaders, PayloadDigest};
 use decide::pipeline::{DedupKind, Item};
 
 use super::*;
@@ -29,7 +29,7 @@ fn record(position: u64) -> Record {
             accepted_at: Millis(0),
             origin: Origin::Request,
             traceparent: None,
-            headers: Vec::new(),
+            headers: PackedHeaders::default(),
             query: "".into(),
             body: Bytes::from_static(b"0123456789"),
         },

@@ -13,7 +13,8 @@ use super::{
 use crate::status::{journals::CountsByJournal, waiting::WRITTEN};
 use api::{Ingestor, IngestorStatus};
 use base::{IngestorUid, Millis};
-use journal::{Tally, totals};
+use journal::Tally;
+use reports::totals;
 
 /// How often to update the metric of gateways that can't be reached. Each update looks at every Ingestor.
 const GAUGE_EVERY: Duration = Duration::from_secs(10);

@@ -5,8 +5,8 @@ use std::time::Duration;
 use crate::{shared::Shared, standby::decision_spec_text, status::RECENT_MS};
 use api::Ingestor;
 use base::{Millis, SpecDigest};
-use journal::facts::IngestorState;
 use pacing::account::{RecentFailure, WriteState};
+use reports::facts::IngestorState;
 
 #[derive(Debug, Default)]
 pub(super) struct RecentErrors {

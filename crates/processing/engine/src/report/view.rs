@@ -17,11 +17,8 @@ use crate::{
 };
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId};
 use controllers::Gateway as _;
-use journal::{
-    NewsCursor,
-    changes::{ChangeSet, Cursor},
-    facts::IngestorState,
-};
+use journal::changes::{ChangeSet, Cursor};
+use reports::{NewsCursor, facts::IngestorState};
 
 #[derive(Debug, Default)]
 pub(super) struct ChangeTracker {

@@ -2,7 +2,7 @@
 
 use super::{ConditionState, StatusInputs, condition_true};
 use api::{condition::Reason, paths};
-use journal::facts::{IngestorState, SecretState, Unused};
+use reports::facts::{IngestorState, SecretState, Unused};
 
 /// Builds the `Ready` message of a working endpoint. Appends warnings: a broken entry of `auth`, notes on which values
 /// of a Secret serve as keys (`report.keys`), and the number of unusable values in each Secret.

@@ -5,7 +5,7 @@ use kube::ResourceExt as _;
 use super::{StatusInputs, journal_usage::consequence_of_full_share, saturating_i64};
 use api::{condition::Reason, ingestor::DEAD_LETTERS_OVERDUE};
 use controllers::conditions::ConditionState;
-use journal::facts::{ForwardProblem, ForwardState, IngestorState};
+use reports::facts::{ForwardProblem, ForwardState, IngestorState};
 
 const fn unhandled(queue: &ForwardState) -> u64 {
     queue.letters.unhandled
@@ -121,7 +121,7 @@ mod tests {
         compute_status,
         tests::{ingestor, inputs},
     };
-    use journal::{facts::LetterReport, totals::merge};
+    use reports::{facts::LetterReport, totals::merge};
 
     fn gateway(unhandled: u64, recent_reason: Option<&str>) -> IngestorState {
         let queue = ForwardState {

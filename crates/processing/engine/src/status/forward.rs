@@ -7,7 +7,7 @@ use api::ingestor::{
     forward_reasons::{DESTINATION_BEHIND, EVENTS_DROPPED},
 };
 use controllers::conditions::{ConditionState, response_advice};
-use journal::facts::ForwardState;
+use reports::facts::ForwardState;
 
 /// Returns `status.destinations`. Counts never fall: a journal may be gone, or never have been reached.
 pub(super) fn destinations(inputs: &StatusInputs<'_>) -> Vec<ForwardStatus> {
@@ -163,7 +163,7 @@ mod tests {
     };
     use api::{IngestorStatus, ingestor::Waiting};
     use base::Millis;
-    use journal::{
+    use reports::{
         facts::{ForwardProblem, IngestorState},
         totals::merge,
     };

@@ -3,7 +3,7 @@
 use super::{StatusInputs, saturating_i64, to_timestamp};
 use api::ingestor::{HistoryStatus, history_reasons::OFF};
 use controllers::conditions::ConditionState;
-use journal::facts::{ForwardProblem, HistoryState};
+use reports::facts::{ForwardProblem, HistoryState};
 
 /// Returns the merged report of the gateways. `None`: the Ingestor has no history, or they haven't all loaded it.
 fn reported(inputs: &StatusInputs<'_>) -> Option<HistoryState> {

@@ -29,7 +29,7 @@ use api::{
     },
 };
 use base::{LogId, Millis};
-use journal::facts::{ForwardState, IngestorState};
+use reports::facts::{ForwardState, IngestorState};
 
 /// Time between two looks at an Ingestor with an incident: a twelfth of the shortest `failingAfter`.
 const RECHECK_AFTER: Duration = Duration::from_secs(5);

@@ -9,7 +9,7 @@ use std::{
 
 use api::condition::Reason;
 use controllers::conditions::ConditionState;
-use journal::facts::{IngestorState, Refusal};
+use reports::facts::{IngestorState, Refusal};
 
 /// A gateway words the effect of an error in these fields itself, for each entry.
 const ENTRIES_PATH: &str = "output.destinations[";
@@ -92,7 +92,7 @@ mod tests {
             ..IngestorState::default()
         });
         let names = (0..).map(|number| format!("g{number}").into());
-        differing_effects(&journal::totals::merge(facts.clone())?, names.zip(facts))
+        differing_effects(&reports::totals::merge(facts.clone())?, names.zip(facts))
     }
 
     #[test]

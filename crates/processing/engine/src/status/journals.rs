@@ -14,7 +14,8 @@ use api::{
     ingestor::{DESTINATIONS_IN_STATUS, ForwardStatus, JOURNALS_IN_STATUS, JournalCounts, Waiting},
 };
 use base::{LogId, Millis};
-use journal::{Tally, facts::IngestorState};
+use journal::Tally;
+use reports::facts::IngestorState;
 
 /// Takes the place of an id in the entry that sums up the journals which are no longer listed.
 const EARLIER: &str = "earlier";

@@ -10,7 +10,7 @@ use api::{
 };
 use base::pace::is_pacing_reason;
 use controllers::conditions::ConditionState;
-use journal::{facts::IngestorState, totals};
+use reports::{facts::IngestorState, totals};
 
 /// A gateway with a store appends this to its Pod's name to name its local journal.
 pub(crate) const LOCAL_SUFFIX: &str = "-local";

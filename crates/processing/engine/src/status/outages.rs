@@ -5,7 +5,7 @@
 use super::saturating_i64;
 use api::{IngestorStatus, ingestor::ForwardStatus};
 use controllers::conditions::parse_time;
-use journal::facts::IngestorState;
+use reports::facts::IngestorState;
 
 /// Returns the beginning of the outage in a stored entry, unless these counts show that it has ended.
 fn unended_since<'a>(
@@ -52,7 +52,7 @@ mod tests {
         tests::{ingestor, inputs},
     };
     use base::Millis;
-    use journal::facts::ForwardState;
+    use reports::facts::ForwardState;
 
     /// Returns `behindSince` in seconds after each report of `sent`, `backlog` and that time.
     fn shown(reports: &[(u64, u64, Option<i64>)]) -> Vec<Option<i64>> {

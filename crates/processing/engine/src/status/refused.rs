@@ -12,7 +12,7 @@ use api::ingestor::{
     CountedRefusals, REFUSAL_COUNTERS, REFUSALS, REFUSED_MESSAGE, RefusedRequests,
 };
 use base::Millis;
-use journal::facts::RefusedRequests as GatewayRefusals;
+use reports::facts::RefusedRequests as GatewayRefusals;
 
 /// How long a reason stays in the status after its last request. After a weekend it is still there.
 pub(super) const SHOWN_FOR_SECS: i64 = 7 * 86_400;
@@ -161,7 +161,7 @@ pub(super) fn unix_seconds(time: &str) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use journal::{
+    use reports::{
         facts::{IngestorState, RefusalCounter},
         totals,
     };

@@ -15,8 +15,8 @@ use api::{
     ingestor::{HOOK_HEALTHY, HookProvider, Register, RegistrationStatus},
 };
 use base::{LogId, Millis};
-use journal::facts::HookReport;
 use remote::gateway_ring;
+use reports::facts::HookReport;
 
 /// What a core knows of the gateways, by the ids of their journals.
 #[derive(Debug, Default)]

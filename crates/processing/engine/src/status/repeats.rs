@@ -7,7 +7,7 @@ use super::{
 };
 use api::ingestor::{DroppedRepeats, REPEAT_ID};
 use base::Millis;
-use journal::facts::RepeatCounts;
+use reports::facts::RepeatCounts;
 
 pub(super) fn dropped_repeats(inputs: &StatusInputs<'_>) -> Option<DroppedRepeats> {
     let reported = inputs.facts.map(|facts| facts.dropped_repeats.clone());

@@ -5,7 +5,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use super::StatusInputs;
 use api::{condition::ConditionType, destination::DestinationReason};
 use controllers::{conditions::ConditionState, kstatus::Rollout};
-use journal::facts::ForwardState;
+use reports::facts::ForwardState;
 
 /// Faults of manifests and permissions, for which an entry can send nothing. A receiver's outage isn't among them.
 const SETUP_FAULTS: [DestinationReason; 8] = [

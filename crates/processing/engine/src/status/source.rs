@@ -21,7 +21,7 @@ use controllers::{
     sources::{ACCOUNT, SourceState},
 };
 use decide::changes::ChangeExpressions;
-use journal::facts::Refusal;
+use reports::facts::Refusal;
 
 /// Returns `status.source`: how far the Ingestor has read its objects or logs, as last reported or else as stored.
 /// Returns `None` for a webhook, which is no in-cluster source.

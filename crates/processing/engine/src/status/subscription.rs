@@ -11,7 +11,7 @@ use api::{
         subscription_reasons::{NOT_SHARED, SUBSCRIBER_BEHIND},
     },
 };
-use journal::facts::IngestorState;
+use reports::facts::IngestorState;
 
 pub(super) fn ready_condition(
     inputs: &StatusInputs<'_>,

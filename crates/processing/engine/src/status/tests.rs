@@ -1,5 +1,5 @@
 use feed::{FeedState, SourceError};
-use journal::facts::Unused;
+use reports::facts::Unused;
 use serde_json::{Value, json};
 
 use super::*;

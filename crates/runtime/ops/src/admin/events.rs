@@ -33,7 +33,8 @@ use crate::{
 use api::decision::Identity;
 use base::{Event, IngestorUid, LetterId, Origin, SpecDigest};
 use decide::names;
-use journal::{DeadLetter, Journal, LetterSummary, facts::FactSource};
+use journal::{DeadLetter, Journal, LetterSummary};
+use reports::facts::FactSource;
 
 /// Number of dead letters on a page, unless the caller asks for another.
 const DEFAULT_PAGE_SIZE: usize = 100;
@@ -138,7 +139,7 @@ impl Events {
     #[must_use]
     pub fn owner_of(&self, id: &IngestorUid) -> Option<Identity> {
         let in_force = self.journal.spec_in_force(id).map(|spec| spec.text);
-        let text = in_force.or_else(|| self.journal.forward_queues()?.spec(id))?;
+        let text = in_force.or_else(|| self.journal.forward_queues().spec(id))?;
         Identity::in_spec(&text)
     }
 
@@ -210,7 +211,7 @@ impl Events {
             .filter(|_| !would_swell)
             .map(str::to_owned);
         let body_base64 = text.is_none().then(|| BASE64_STANDARD.encode(&event.body));
-        let headers = event.headers.iter();
+        let headers = event.headers.pairs();
         wire::Detail {
             summary: wire::Summary::new(
                 dead_letter.summary(),

@@ -14,7 +14,7 @@ pub use self::{
     deliveries::{Attempt, Delivery, Outcome, UserChange},
     live::{LiveAnswer, LiveRequest},
 };
-use base::{Event, IngestorUid, Millis, Origin, PayloadDigest, SpecDigest};
+use base::{Event, IngestorUid, Millis, Origin, PackedHeaders, PayloadDigest, SpecDigest};
 
 /// Value of [`ResendRequest::to`] for the Ingestor's own Observations. No entry of `output.destinations` has this name.
 pub const OBSERVATIONS: &str = "observations";
@@ -215,8 +215,6 @@ impl KeptRequest {
         let lacking = || format!("the event {id} has no payload: add --payloads to `history list`");
         let payload = self.payload.as_ref().ok_or_else(lacking)?;
         let body = payload.body_bytes().ok_or_else(lacking)?;
-        let headers = payload.headers.iter();
-        let headers = headers.map(|(name, value)| (name.as_str().into(), value.as_str().into()));
         Ok(Event {
             ingestor: IngestorUid("".into()),
             spec: SpecDigest([0; 32]),
@@ -226,7 +224,7 @@ impl KeptRequest {
             accepted_at: Millis(self.accepted_at.as_millisecond()),
             origin: Origin::Request,
             traceparent: None,
-            headers: headers.collect(),
+            headers: PackedHeaders::new(&payload.headers),
             query: payload.query.as_str().into(),
             body: body.into(),
         })
@@ -263,7 +261,7 @@ impl Payload {
         let is_binary = |byte: &u8| *byte < b' ' && !byte.is_ascii_whitespace();
         let text = std::str::from_utf8(&event.body).ok();
         let text = text.filter(|_| !event.body.iter().any(is_binary));
-        let headers = event.headers.iter();
+        let headers = event.headers.pairs();
         Self {
             headers: headers
                 .map(|(name, value)| (name.to_string(), value.to_string()))

@@ -9,7 +9,8 @@ use prometheus::{
 };
 
 use super::to_f64;
-use journal::{Journal, Tally, totals};
+use journal::{Journal, Tally};
+use reports::totals;
 
 /// Metrics of a journal, summed over all Ingestors to bound the series. Statuses and `/tallies` have each one's counts.
 #[derive(Debug)]

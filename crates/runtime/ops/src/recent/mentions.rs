@@ -39,7 +39,7 @@ pub fn mentions(event: &Event, request_id: Option<&str>, lower_case: &str) -> bo
 /// A header matches only whole. Signatures, times and hosts contain a customer's number or domain by chance, and an
 /// erasure would then take the events of others.
 fn is_header_value(event: &Event, lower_case: &str) -> bool {
-    event.headers.iter().any(|(name, value)| {
+    event.headers.pairs().any(|(name, value)| {
         let is_equal = if value.is_ascii() {
             value.eq_ignore_ascii_case(lower_case)
         } else {

@@ -7,40 +7,37 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::OnceCell;
 
 use super::{
-    AppendResult, DAY, Limits, Subject, accepted, claim_all, keyed, spec_digest, spec_text, uid,
+    Access, AppendResult, DAY, Limits, Storage, accepted, claim_all, keyed, spec_digest, spec_text,
+    uid,
 };
-use crate::{AppendError, Journal, Source, Subscription, Tally, port::Log, subscriber};
-use base::{Epoch, Event, Holder, IngestorUid, Origin, PayloadDigest, RecordId, time::Clock as _};
+use crate::{AppendError, Journal, Subscription, Tally, port::Intake, subscriber};
+use base::{
+    Epoch, Event, Holder, IngestorUid, Origin, PackedHeaders, PayloadDigest, RecordId,
+    time::Clock as _,
+};
 
 /// A journal under test, with helpers for what most test cases do.
 #[derive(Debug)]
 pub(super) struct Bench<'a> {
-    pub(super) subject: Subject<'a>,
+    pub(super) storage: &'a dyn Storage,
     limits: Limits,
-    pub(super) log: Option<Arc<dyn Log>>,
-    /// The whole journal. `None`: the case tests only its [`Log`].
+    /// `None` only between a power cut and the next start.
     pub(super) journal: Option<Arc<dyn Journal>>,
-    source: OnceCell<Arc<dyn Source>>,
+    access: OnceCell<Access>,
 }
 
 impl<'a> Bench<'a> {
-    pub(super) fn new(subject: Subject<'a>) -> Self {
-        Self::with(subject, Limits::default())
+    pub(super) fn new(storage: &'a dyn Storage) -> Self {
+        Self::with(storage, Limits::default())
     }
 
-    pub(super) fn with(subject: Subject<'a>, limits: Limits) -> Self {
-        let (log, journal) = subject.open(limits);
+    pub(super) fn with(storage: &'a dyn Storage, limits: Limits) -> Self {
         Self {
-            subject,
+            storage,
             limits,
-            log: Some(log),
-            journal,
-            source: OnceCell::new(),
+            journal: Some(storage.open(limits)),
+            access: OnceCell::new(),
         }
-    }
-
-    pub(super) fn log(&self) -> &dyn Log {
-        self.log.as_deref().unwrap()
     }
 
     pub(super) fn journal(&self) -> &dyn Journal {
@@ -49,34 +46,32 @@ impl<'a> Bench<'a> {
 
     /// Simulates a power cut, and opens the journal again.
     pub(super) fn crash(&mut self) {
-        self.subject.cut_power();
-        self.source = OnceCell::new();
-        (self.log, self.journal) = (None, None);
-        let (log, journal) = self.subject.open(self.limits);
-        (self.log, self.journal) = (Some(log), journal);
+        self.storage.cut_power();
+        self.access = OnceCell::new();
+        self.journal = None;
+        self.journal = Some(self.storage.open(self.limits));
     }
 
-    pub(super) async fn source(&self) -> &dyn Source {
-        let Subject::Journal(storage) = self.subject else {
-            unreachable!("a log alone has no source")
-        };
+    pub(super) async fn access(&self) -> &Access {
         let journal = || Arc::clone(self.journal.as_ref().unwrap());
-        let made = || storage.source(journal());
-        self.source.get_or_init(made).await.as_ref()
+        self.access
+            .get_or_init(|| self.storage.access(journal()))
+            .await
+    }
+
+    pub(super) async fn intake(&self) -> &dyn Intake {
+        &*self.access().await.intake
     }
 
     pub(super) async fn highest_epoch(&self) -> Epoch {
-        if self.journal.is_none() {
-            return self.log().highest_epoch();
-        }
-        self.source().await.highest_epoch().await.unwrap()
+        self.access().await.subscriptions.highest_epoch().await
     }
 
     /// Returns the Ingestor `name`, after storing its decision spec.
     pub(super) async fn ingestor(&self, name: &str) -> IngestorUid {
         let ingestor = uid(name);
         let text = spec_text(&ingestor).into();
-        self.log().put_spec(&ingestor, text).await.unwrap();
+        self.journal().put_spec(&ingestor, text).await.unwrap();
         ingestor
     }
 
@@ -87,20 +82,19 @@ impl<'a> Bench<'a> {
             event_id: format!("id-{body:.40}").into(),
             key: None,
             payload: PayloadDigest(Sha256::digest(body).into()),
-            accepted_at: self.subject.clock().now(),
+            accepted_at: self.storage.clock().now(),
             origin: Origin::Request,
             traceparent: Some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01".into()),
-            headers: vec![
-                ("x-event".into(), "push".into()),
-                ("x-event".into(), "again".into()),
-            ],
+            headers: PackedHeaders::new(&[("x-event", "push"), ("x-event", "again")]),
             query: "a=b&c=".into(),
             body: Bytes::copy_from_slice(body.as_bytes()),
         }
     }
 
     pub(super) async fn try_append(&self, ingestor: &IngestorUid, body: &str) -> AppendResult {
-        self.log().append(self.event(ingestor, body)).await
+        self.journal()
+            .append(&self.event(ingestor, body).into(), None)
+            .await
     }
 
     pub(super) async fn append(&self, ingestor: &IngestorUid, body: &str) -> RecordId {
@@ -134,16 +128,13 @@ impl<'a> Bench<'a> {
     /// Appends an event with an idempotency key that is remembered for a day.
     pub(super) async fn append_keyed(&self, ingestor: &IngestorUid, key: &str) -> AppendResult {
         let event = keyed(self.event(ingestor, "body"), key, DAY);
-        self.log().append(event).await
+        self.journal().append(&event.into(), None).await
     }
 
     /// Opens a subscription to the journal for the core `holder`, which has claimed no buckets with it yet.
     pub(super) async fn open(&self, holder: &str) -> Arc<dyn Subscription> {
         let holder = Holder(holder.into());
-        if self.journal.is_none() {
-            return self.log().subscribe(holder).unwrap();
-        }
-        self.source().await.open(holder).await.unwrap()
+        self.access().await.subscriptions.open(holder).await
     }
 
     /// Opens a core's subscription to the journal, and claims all buckets for it.
@@ -153,7 +144,7 @@ impl<'a> Bench<'a> {
         subscription
     }
 
-    /// Asserts the counts of an Ingestor's events. Does nothing for a [`Log`] alone, which keeps no counts.
+    /// Asserts the counts of an Ingestor's events.
     #[track_caller]
     pub(super) fn assert_counts<T: PartialEq + fmt::Debug>(
         &self,
@@ -161,9 +152,7 @@ impl<'a> Bench<'a> {
         counts: impl FnOnce(Tally) -> T,
         expected: T,
     ) {
-        if self.journal.is_some() {
-            assert_eq!(counts(self.tally(ingestor)), expected);
-        }
+        assert_eq!(counts(self.tally(ingestor)), expected);
     }
 
     pub(super) fn tally(&self, ingestor: &IngestorUid) -> Tally {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures::{FutureExt as _, future::join_all};
 
-use super::{Bench, Subject, assert_ready, bodies, claim_all, commit, ended, fetch_all, limit};
+use super::{Bench, Storage, assert_ready, bodies, claim_all, commit, ended, fetch_all, limit};
 use crate::{Claim, EventOutcome, Fenced, OutcomeKind, Subscription, SubscriptionError, Tally};
 use base::{Bucket, Epoch, Holder, IngestorUid, Letter};
 
@@ -43,8 +43,8 @@ async fn next_lost(subscription: &dyn Subscription) -> Fenced {
     }
 }
 
-pub(super) async fn a_claim_may_be_refused_in_part(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn a_claim_may_be_refused_in_part(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let first = bench.open("core-0#1").await;
     claim_all(&*first, claims(0..=1023, 10)).await;
     let second = bench.open("core-1#1").await;
@@ -86,12 +86,12 @@ pub(super) async fn a_claim_may_be_refused_in_part(subject: Subject<'_>) {
     }
     let highest = bench.highest_epoch().await;
     assert_eq!(highest, handed_out.max(Epoch(12)));
-    let stats = bench.log().stats();
+    let stats = bench.journal().stats();
     assert_eq!((stats.claims, stats.claims_refused), (1024 + 11, 10));
 }
 
-pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn a_bucket_is_released_and_claimed_again(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let (a, b) = two_ingestors(&bench).await;
     let id = bench.append(&a, "a0").await;
     bench.append(&b, "b0").await;
@@ -127,8 +127,8 @@ pub(super) async fn a_bucket_is_released_and_claimed_again(subject: Subject<'_>)
     bench.assert_counts(&a, |tally| tally.observed, 1);
 }
 
-pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn an_epoch_rises_while_commits_are_in_flight(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let (a, b) = two_ingestors(&bench).await;
     let mut ends: BTreeMap<&IngestorUid, Vec<EventOutcome>> = BTreeMap::new();
     for n in 0..60 {
@@ -176,7 +176,7 @@ pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<
             let items = |it: Tally| (it.items.dead_lettered, it.damaged);
             bench.assert_counts(ingestor, items, (3, 0));
         }
-        assert_eq!(bench.log().stats().backlog, 0, "round {round}");
+        assert_eq!(bench.journal().stats().backlog, 0, "round {round}");
         if let Some(journal) = &bench.journal {
             assert_eq!(journal.letters(None, 10).await.len(), 6);
         }
@@ -188,8 +188,8 @@ pub(super) async fn an_epoch_rises_while_commits_are_in_flight(subject: Subject<
     drop(core);
 }
 
-pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn one_bucket_is_fenced_and_the_others_flow(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let (a, b) = two_ingestors(&bench).await;
     let core = bench.open("core-0#1").await;
     let (of_a, of_b) = (Bucket::of(&a), Bucket::of(&b));
@@ -224,8 +224,8 @@ pub(super) async fn one_bucket_is_fenced_and_the_others_flow(subject: Subject<'_
     assert_eq!(next_lost(&*other).await, fenced_by(of_a, 8, "core-0#1"));
 }
 
-pub(super) async fn claims_survive_a_restart(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn claims_survive_a_restart(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let core = bench.open("core-0#1").await;
     let mut two = claims(0..=499, 10);
     two.extend(claims(500..=999, 20));
@@ -248,8 +248,8 @@ pub(super) async fn claims_survive_a_restart(subject: Subject<'_>) {
     }
 }
 
-pub(super) async fn another_claims_after_a_crash(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn another_claims_after_a_crash(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let ids = bench.append_many(&a, 10).await;
     let bucket = Bucket::of(&a);
@@ -278,7 +278,7 @@ pub(super) async fn another_claims_after_a_crash(subject: Subject<'_>) {
     assert_eq!(late, Err(fenced_by(bucket, 3, "core-2#1").into()));
     third.commit(&a, rest).await.unwrap();
     for _ in 0..2 {
-        assert_eq!(bench.log().stats().backlog, 0);
+        assert_eq!(bench.journal().stats().backlog, 0);
         let counts = |it: Tally| (it.observed, it.items.observed, it.requests);
         bench.assert_counts(&a, counts, (10, 10, 10));
         bench.crash();

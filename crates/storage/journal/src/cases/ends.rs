@@ -3,7 +3,7 @@
 use futures::FutureExt as _;
 
 use super::{
-    Bench, Subject, accepted, assert_ready, claim_all, commit, ended, fetch_all, limit,
+    Bench, Storage, accepted, assert_ready, claim_all, commit, ended, fetch_all, limit,
     spec_digest, uid,
 };
 use crate::{
@@ -11,8 +11,8 @@ use crate::{
 };
 use base::{BUCKETS, Bucket, Epoch};
 
-pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn a_second_subscriber_fences_the_first(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let id = bench.append(&a, "one").await;
     let first = bench.subscribe().await;
@@ -36,14 +36,14 @@ pub(super) async fn a_second_subscriber_fences_the_first(subject: Subject<'_>) {
         .commit(&a, vec![ended(id, OutcomeKind::Observed)])
         .await;
     assert_matches!(committed, Err(SubscriptionError::Fenced(_)));
-    assert_eq!(bench.log().stats().backlog, 1, "nothing was changed");
+    assert_eq!(bench.journal().stats().backlog, 1, "nothing was changed");
     assert_ready(&*second, &a).await;
     commit(&*second, &a, id, OutcomeKind::Filtered).await;
     bench.assert_counts(&a, |tally| tally.filtered, 1);
 }
 
-pub(super) async fn epochs_never_fall(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn epochs_never_fall(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let mut last = Epoch(0);
     for _ in 0..4 {
         let subscription = bench.subscribe().await;
@@ -81,8 +81,8 @@ pub(super) async fn epochs_never_fall(subject: Subject<'_>) {
     assert_matches!(foreign, Err(SubscriptionError::Fenced(fenced)) if fenced.epoch == last);
 }
 
-pub(super) async fn an_end_is_counted_once(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn an_end_is_counted_once(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let ids = bench.append_many(&a, 10).await;
     let exploded = ItemCounts {
@@ -124,46 +124,50 @@ pub(super) async fn an_end_is_counted_once(subject: Subject<'_>) {
     assert_eq!(bench.tally(&uid("never seen")), crate::Tally::default());
 }
 
-pub(super) async fn who_waits_hears_of_the_end(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn who_waits_hears_of_the_end(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let id = accepted(bench.append_keyed(&a, "k").await);
     let unkeyed = bench.append(&a, "two").await;
     let subscription = bench.subscribe().await;
-    assert_eq!(bench.log().ended(id).now_or_never(), None, "it waits");
+    assert_eq!(bench.journal().ended(id).now_or_never(), None, "it waits");
     let with_name = EventOutcome {
         observation: Some("a-1".into()),
         ..ended(id, OutcomeKind::Observed)
     };
-    let waiting = bench.log().ended(id);
+    let waiting = bench.journal().ended(id);
     let (outcome, committed) =
         futures::future::join(waiting, subscription.commit(&a, vec![with_name.clone()])).await;
     committed.unwrap();
     assert_eq!(outcome, Some(with_name));
     // The record's key is still remembered, and its end with it; the Observation's name is not.
     assert_eq!(
-        bench.log().ended(id).await,
+        bench.journal().ended(id).await,
         Some(ended(id, OutcomeKind::Observed))
     );
     commit(&*subscription, &a, unkeyed, OutcomeKind::Filtered).await;
-    assert_eq!(bench.log().ended(unkeyed).await, None, "no key, no memory");
+    assert_eq!(
+        bench.journal().ended(unkeyed).await,
+        None,
+        "no key, no memory"
+    );
 }
 
-pub(super) async fn a_deleted_ingestors_backlog_is_finished(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn a_deleted_ingestors_backlog_is_finished(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let id = accepted(bench.append_keyed(&a, "k").await);
-    bench.log().forget(&a).await.unwrap();
-    bench.log().forget(&uid("never seen")).await.unwrap();
-    assert_eq!(bench.log().spec_in_force(&a), None);
+    bench.journal().forget(&a).await.unwrap();
+    bench.journal().forget(&uid("never seen")).await.unwrap();
+    assert_eq!(bench.journal().spec_in_force(&a), None);
     bench.crash();
-    assert_eq!(bench.log().spec_in_force(&a), None);
+    assert_eq!(bench.journal().spec_in_force(&a), None);
     let subscription = bench.subscribe().await;
     assert_eq!(fetch_all(subscription.as_ref(), &a).await.len(), 1);
     assert!(subscription.spec(spec_digest(&a)).await.unwrap().is_some());
-    assert_eq!(bench.log().stats().backlog, 1);
+    assert_eq!(bench.journal().stats().backlog, 1);
     commit(&*subscription, &a, id, OutcomeKind::Observed).await;
-    let stats = bench.log().stats();
+    let stats = bench.journal().stats();
     assert_eq!((stats.backlog, stats.keys), (0, 0));
     if let Some(journal) = &bench.journal {
         assert_eq!(journal.tallies(), [], "nothing is left of it");

@@ -1,4 +1,4 @@
-use super::{Bench, DAY, Limits, Subject, accepted, ended, fetch_all, keyed};
+use super::{Bench, DAY, Limits, Storage, accepted, ended, fetch_all, keyed};
 use crate::{AppendError, EventOutcome, ItemCounts, OutcomeKind};
 use base::{Event, IngestorUid, Letter, LetterId, Origin, RecordId};
 
@@ -27,7 +27,7 @@ async fn append_dead_letter(
     indexes: &[u32],
 ) -> RecordId {
     let event = keyed(bench.event(ingestor, body), body, DAY);
-    let record = accepted(bench.journal().append(event).await);
+    let record = accepted(bench.journal().append(&event.into(), None).await);
     let subscription = bench.subscribe().await;
     let ends = vec![dead_lettered(record, indexes)];
     subscription.commit(ingestor, ends).await.unwrap();
@@ -47,12 +47,12 @@ async fn replay_event(bench: &Bench<'_>, letter: LetterId, marks: LetterId) -> E
     }
 }
 
-pub(super) async fn a_dead_letter_holds_the_event_whole(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn a_dead_letter_holds_the_event_whole(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let event = keyed(bench.event(&a, "one"), "one", DAY);
     let first = append_dead_letter(&bench, &a, "one", &[0, 4]).await;
-    subject.clock().advance(DAY);
+    storage.clock().advance(DAY);
     let second = append_dead_letter(&bench, &a, "two", &[0]).await;
     for round in 0..3 {
         let letters = bench.journal().letters(None, 10).await;
@@ -76,8 +76,8 @@ pub(super) async fn a_dead_letter_holds_the_event_whole(subject: Subject<'_>) {
     }
 }
 
-pub(super) async fn a_dead_letter_is_replayed_once(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn a_dead_letter_is_replayed_once(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let record = append_dead_letter(&bench, &a, "one", &[0, 1]).await;
     let event = replay_event(&bench, id(record, 1), id(record, 1)).await;
@@ -102,8 +102,8 @@ pub(super) async fn a_dead_letter_is_replayed_once(subject: Subject<'_>) {
     assert_eq!((tally.requests, tally.replays, tally.backlog), (1, 2, 2));
 }
 
-pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let first = append_dead_letter(&bench, &a, "one", &[0, 1]).await;
     let other = append_dead_letter(&bench, &a, "two", &[0]).await;
@@ -136,20 +136,20 @@ pub(super) async fn what_is_open_of_a_record_is_told_through_all_replays(subject
     assert_eq!(bench.journal().unsettled(nowhere), []);
 }
 
-pub(super) async fn failed_events_outlast_time_and_the_room_for_others(subject: Subject<'_>) {
+pub(super) async fn failed_events_outlast_time_and_the_room_for_others(storage: &dyn Storage) {
     let limits = Limits {
         letter_bytes: 5000,
         ..Limits::default()
     };
-    let bench = Bench::with(subject, limits);
+    let bench = Bench::with(storage, limits);
     let a = bench.ingestor("a").await;
     let mut records = Vec::new();
     for n in 0..8 {
         let body = format!("{n}{}", "x".repeat(900));
         records.push(append_dead_letter(&bench, &a, &body, &[0]).await);
-        subject.clock().advance(DAY);
+        storage.clock().advance(DAY);
     }
-    subject.clock().advance(DAY * 30);
+    storage.clock().advance(DAY * 30);
     records.push(append_dead_letter(&bench, &a, "new", &[0]).await);
     let kept = bench.journal().letters(None, 100).await;
     let kept: Vec<_> = kept.iter().map(|it| it.id.record).collect();

@@ -1,14 +1,14 @@
 //! Test cases for the journal's size limits, and for closing the journal.
 
-use super::{Bench, Limits, Subject, commit, ended, fetch_all};
+use super::{Bench, Limits, Storage, commit, ended, fetch_all};
 use crate::{AppendError, OutcomeKind, SubscriptionError};
 
-pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
+pub(super) async fn a_full_share_closes_one_ingestor(storage: &dyn Storage) {
     let limits = Limits {
         share_bytes: 10_000,
         ..Limits::default()
     };
-    let mut bench = Bench::with(subject, limits);
+    let mut bench = Bench::with(storage, limits);
     let (a, b) = (bench.ingestor("a").await, bench.ingestor("b").await);
     let body = "x".repeat(1000);
     let (ids, full) = bench.fill(&a, &body).await;
@@ -27,20 +27,20 @@ pub(super) async fn a_full_share_closes_one_ingestor(subject: Subject<'_>) {
     bench.append(&a, &body).await;
 }
 
-pub(super) async fn a_full_journal_refuses_and_recovers(subject: Subject<'_>) {
+pub(super) async fn a_full_journal_refuses_and_recovers(storage: &dyn Storage) {
     let limits = Limits {
         total_bytes: 600_000,
         share_bytes: 600_000,
         letter_bytes: 0,
         ..Limits::default()
     };
-    let bench = Bench::with(subject, limits);
+    let bench = Bench::with(storage, limits);
     let a = bench.ingestor("a").await;
     let body = "x".repeat(2000);
     let (ids, full) = bench.fill(&a, &body).await;
     assert_eq!(full, AppendError::Full);
     assert!(ids.len() > 50, "{}", ids.len());
-    assert!(bench.log().stats().disk_bytes <= 600_000);
+    assert!(bench.journal().stats().disk_bytes <= 600_000);
     let subscription = bench.subscribe().await;
     let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(records.len(), ids.len());
@@ -61,37 +61,42 @@ pub(super) async fn a_full_journal_refuses_and_recovers(subject: Subject<'_>) {
     }
 }
 
-pub(super) async fn a_record_too_large_is_refused(subject: Subject<'_>) {
+pub(super) async fn a_record_too_large_is_refused(storage: &dyn Storage) {
     let limits = Limits {
         record_bytes: 5000,
         ..Limits::default()
     };
-    let bench = Bench::with(subject, limits);
+    let bench = Bench::with(storage, limits);
     let a = bench.ingestor("a").await;
     bench.append(&a, &"x".repeat(4000)).await;
     let refused = bench.try_append(&a, &"x".repeat(5000)).await;
     assert_matches!(refused, Err(AppendError::TooLarge { limit: 5000, .. }));
-    assert_eq!(bench.log().stats().backlog, 1);
+    assert_eq!(bench.journal().stats().backlog, 1);
 }
 
-pub(super) async fn a_closed_journal_refuses(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn a_closed_journal_refuses(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let subscription = bench.subscribe().await;
-    let last = bench.log().append(bench.event(&a, "last"));
-    let (last, ()) = futures::future::join(last, bench.log().close()).await;
-    let waited = bench.log().append(bench.event(&a, "late")).await;
+    let last = bench
+        .journal()
+        .append(&bench.event(&a, "last").into(), None);
+    let (last, ()) = futures::future::join(last, bench.journal().close()).await;
+    let waited = bench
+        .journal()
+        .append(&bench.event(&a, "late").into(), None)
+        .await;
     assert_eq!(waited, Err(AppendError::Closing));
     let fetched = subscription.fetch(&a, None, super::limit(1)).await;
-    if subject.is_remote() {
+    if bench.access().await.is_remote {
         assert_matches!(fetched, Err(SubscriptionError::Unreachable(_)));
     } else {
         assert_eq!(fetched, Err(SubscriptionError::Closing));
         assert_eq!(subscription.ready().await, Err(SubscriptionError::Closing));
     }
-    bench.log().close().await;
+    bench.journal().close().await;
     drop(subscription);
     bench.crash();
-    let backlog = bench.log().stats().backlog;
+    let backlog = bench.journal().stats().backlog;
     assert_eq!(backlog, u64::from(last.is_ok()), "the accepted is there");
 }

@@ -1,18 +1,18 @@
 //! Test cases for appending events to the journal and fetching them in order.
 
-use std::{borrow::Cow, num::NonZeroU32, sync::Arc};
+use std::num::NonZeroU32;
 
 use futures::FutureExt as _;
 
 use super::{
-    Bench, DAY, Subject, assert_ready, bodies, commit, ended, fetch_all, limit, spec_digest,
+    Bench, DAY, Storage, assert_ready, bodies, commit, ended, fetch_all, limit, spec_digest,
     spec_text, uid,
 };
 use crate::{AppendError, FetchLimit, OutcomeKind};
-use base::{Event, SpecDigest};
+use base::SpecDigest;
 
-pub(super) async fn an_append_survives_a_power_cut(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn an_append_survives_a_power_cut(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     let event = bench.event(&a, "one");
     let id = bench.append(&a, "one").await;
@@ -22,29 +22,12 @@ pub(super) async fn an_append_survives_a_power_cut(subject: Subject<'_>) {
     let records = fetch_all(subscription.as_ref(), &a).await;
     assert_eq!(records.len(), 1);
     assert_eq!((records[0].id, &records[0].event), (id, &event));
-    assert_eq!(bench.log().stats().backlog, 1);
-    assert_eq!(bench.log().log(), id.log);
+    assert_eq!(bench.journal().stats().backlog, 1);
+    assert_eq!(bench.journal().log(), id.log);
 }
 
-pub(super) async fn headers_given_apart_are_those_of_the_event(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
-    let a = bench.ingestor("a").await;
-    let headers = ["one", "two"].map(|value| ("x-name", Cow::from(value)));
-    let log = Arc::clone(bench.log.as_ref().unwrap());
-    let event = bench.event(&a, "body");
-    log.append_with(event.clone(), &headers).await.unwrap();
-    let subscription = bench.subscribe().await;
-    let records = fetch_all(subscription.as_ref(), &a).await;
-    let headers = headers.map(|(name, value)| (name.into(), (&*value).into()));
-    let whole = Event {
-        headers: headers.into(),
-        ..event
-    };
-    assert_eq!(records[0].event, whole);
-}
-
-pub(super) async fn records_come_in_order_also_again(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn records_come_in_order_also_again(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let (a, b) = (bench.ingestor("a").await, bench.ingestor("b").await);
     let mut ids = Vec::new();
     for n in 0..40 {
@@ -75,8 +58,8 @@ pub(super) async fn records_come_in_order_also_again(subject: Subject<'_>) {
     assert!(next.position > ids[39].position, "no position is reused");
 }
 
-pub(super) async fn a_stalled_queue_delays_no_other(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn a_stalled_queue_delays_no_other(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let stalled = bench.ingestor("stalled").await;
     let busy = bench.ingestor("busy").await;
     let subscription = bench.subscribe().await;
@@ -94,8 +77,8 @@ pub(super) async fn a_stalled_queue_delays_no_other(subject: Subject<'_>) {
     assert_eq!(subscription.oldest(&busy).await, Ok(None));
 }
 
-pub(super) async fn a_fetch_is_bounded(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn a_fetch_is_bounded(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let a = bench.ingestor("a").await;
     for _ in 0..5 {
         bench.append(&a, &"x".repeat(1000)).await;
@@ -118,8 +101,8 @@ pub(super) async fn a_fetch_is_bounded(subject: Subject<'_>) {
     assert_eq!(unknown.unwrap().records, []);
 }
 
-pub(super) async fn ready_names_each_queue_with_news_once(subject: Subject<'_>) {
-    let bench = Bench::new(subject);
+pub(super) async fn ready_names_each_queue_with_news_once(storage: &dyn Storage) {
+    let bench = Bench::new(storage);
     let (a, b) = (bench.ingestor("a").await, bench.ingestor("b").await);
     bench.append(&a, "a0").await;
     let subscription = bench.subscribe().await;
@@ -134,32 +117,32 @@ pub(super) async fn ready_names_each_queue_with_news_once(subject: Subject<'_>) 
     assert!(subscription.ready().now_or_never().is_none(), "once");
 }
 
-pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(subject: Subject<'_>) {
-    let mut bench = Bench::new(subject);
+pub(super) async fn specs_are_kept_as_long_as_a_record_needs_them(storage: &dyn Storage) {
+    let mut bench = Bench::new(storage);
     let a = uid("a");
     let unknown = bench.try_append(&a, "x").await;
     assert_matches!(unknown, Err(AppendError::UnknownSpec(_)));
     let first = spec_digest(&a);
     for _ in 0..2 {
-        let stored = bench.log().put_spec(&a, spec_text(&a).into()).await;
+        let stored = bench.journal().put_spec(&a, spec_text(&a).into()).await;
         assert_eq!(stored, Ok(first));
     }
     let id = bench.append(&a, "old").await;
-    let second = bench.log().put_spec(&a, "{\"second\":1}".into()).await;
+    let second = bench.journal().put_spec(&a, "{\"second\":1}".into()).await;
     let second = second.unwrap();
     assert_eq!(second, SpecDigest::of("{\"second\":1}"));
     for round in 0..3 {
-        let in_force = bench.log().spec_in_force(&a).unwrap();
+        let in_force = bench.journal().spec_in_force(&a).unwrap();
         assert_eq!(in_force.digest, second, "{round}");
         let subscription = bench.subscribe().await;
         let text = subscription.spec(first).await.unwrap();
         assert_eq!(text.as_deref(), Some(spec_text(&a).as_str()));
-        subject.clock().advance(DAY);
+        storage.clock().advance(DAY);
         bench.crash();
     }
     let subscription = bench.subscribe().await;
     commit(&*subscription, &a, id, OutcomeKind::Filtered).await;
-    subject.clock().advance(DAY);
+    storage.clock().advance(DAY);
     drop(subscription);
     bench.crash();
     let subscription = bench.subscribe().await;

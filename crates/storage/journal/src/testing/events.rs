@@ -1,24 +1,18 @@
 //! Makes events for a journal, and reads and ends them as a core does.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use base::{
-    Epoch, Event, Holder, IngestorUid, Key, KeyHash, Letter, Millis, Origin, PayloadDigest, Record,
-    RecordId, SpecDigest,
+    Epoch, Event, Holder, IngestorUid, Key, KeyHash, Letter, Millis, Origin, PackedHeaders,
+    PayloadDigest, Record, RecordId, SpecDigest,
 };
 use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
-use tokio::sync::watch;
 
 use crate::{
     AppendError, Appended, EventOutcome, FetchLimit, ItemCounts, Journal, OutcomeKind,
     Subscription, Tally,
     batch::{Batch, SourceEvent},
-    facts::{FactSource, IngestorState},
     subscriber,
 };
 
@@ -37,7 +31,7 @@ pub fn event(ingestor: &IngestorUid, spec: SpecDigest, body: impl Into<Bytes>) -
         accepted_at: NOW,
         origin: Origin::Request,
         traceparent: None,
-        headers: Vec::new(),
+        headers: PackedHeaders::default(),
         query: "".into(),
         body,
     }
@@ -57,7 +51,7 @@ pub fn batch(ingestor: &IngestorUid, count: u8) -> Batch {
     let event = |n: u8| SourceEvent {
         id: format!("object/{n}").into(),
         key: delivery_key([n]),
-        headers: Vec::new(),
+        headers: PackedHeaders::default(),
         body: vec![n; 4_000].into(),
     };
     Batch {
@@ -134,57 +128,4 @@ pub fn assert_tally_adds_up(tally: &Tally) {
     let ends = tally.observed + tally.filtered + tally.deduplicated + tally.dead_lettered;
     let counted = ends + tally.damaged + tally.backlog;
     assert_eq!(tally.requests + tally.replays, counted, "{tally:?}");
-}
-
-/// Returns the facts of a gateway that serves this generation of an Ingestor.
-pub fn serving(generation: i64) -> IngestorState {
-    IngestorState {
-        generation: Some(generation),
-        serving: true,
-        ..IngestorState::default()
-    }
-}
-
-/// A simulated gateway's facts about Ingestors.
-#[derive(Debug, Default)]
-pub struct FakeFacts {
-    facts: Mutex<BTreeMap<IngestorUid, IngestorState>>,
-    /// Facts about each Ingestor that has none of its own.
-    fallback: Option<IngestorState>,
-    changes: watch::Sender<u64>,
-}
-
-impl FakeFacts {
-    pub fn serving_all() -> Self {
-        Self {
-            fallback: Some(serving(1)),
-            ..Self::default()
-        }
-    }
-
-    pub fn set(&self, ingestor: &IngestorUid, facts: Option<IngestorState>) {
-        let mut all = self.facts.lock().unwrap();
-        match facts {
-            Some(facts) => all.insert(ingestor.clone(), facts),
-            None => all.remove(ingestor),
-        };
-        drop(all);
-        self.changes.send_modify(|count| *count += 1);
-    }
-}
-
-impl FactSource for FakeFacts {
-    fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
-        let own = self.facts.lock().unwrap().get(ingestor).cloned();
-        own.or_else(|| self.fallback.clone())
-    }
-
-    fn all(&self) -> Vec<(IngestorUid, IngestorState)> {
-        let all = self.facts.lock().unwrap().clone();
-        all.into_iter().collect()
-    }
-
-    fn changes(&self) -> watch::Receiver<u64> {
-        self.changes.subscribe()
-    }
 }

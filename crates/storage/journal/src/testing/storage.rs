@@ -10,9 +10,10 @@ use base::testing::{
 use super::events::NOW;
 use crate::{
     Journal,
-    cases::{Limits, Storage},
+    cases::{Access, Limits, Storage, direct},
     wal::{Options, Wal},
 };
+use futures::future::BoxFuture;
 
 pub fn options(limits: Limits) -> Options {
     Options {
@@ -69,5 +70,9 @@ impl Storage for Simulated {
 
     fn clock(&self) -> &ManualClock {
         &self.clock
+    }
+
+    fn access(&self, journal: Arc<dyn Journal>) -> BoxFuture<'_, Access> {
+        direct(journal)
     }
 }

@@ -10,32 +10,18 @@ use super::{
     read::ReadResult,
     stage::{EncodedEvent, EncodedGroup, StageResult},
 };
-use crate::{AppendError, Appended, Appender, Appending, CompressedBody, EarlierDelivery};
+use crate::{AppendError, Appended, Appending, CompressedBody, EarlierDelivery};
 use base::{Event, Group};
 
-#[derive(Debug)]
-pub(super) struct WalAppender(pub(super) Arc<Engine>);
-
-impl Appender for WalAppender {
-    fn append(&self, group: &Group) -> Appending {
-        self.begin_append(group, None)
-    }
-
-    fn compresses_bodies(&self) -> bool {
-        self.0.compresses_bodies
-    }
-
-    fn append_compressed(&self, group: &Group, body: &CompressedBody) -> Appending {
-        self.begin_append(group, Some(body))
-    }
-}
-
-impl WalAppender {
+impl Engine {
     /// Adds the group to the next group commit at once, if that has room.
-    fn begin_append(&self, group: &Group, compressed: Option<&CompressedBody>) -> Appending {
-        let engine = &self.0;
-        let admit = |encoded| Ok((engine.admit(&encoded, None)?, encoded));
-        match engine.encode(group, compressed).and_then(admit) {
+    pub(super) fn append(
+        self: &Arc<Self>,
+        group: &Group,
+        compressed: Option<&CompressedBody>,
+    ) -> Appending {
+        let admit = |encoded| Ok((self.admit(&encoded, None)?, encoded));
+        match self.encode(group, compressed).and_then(admit) {
             Err(error) => future::ready(Err(error)).boxed(),
             // The usual case. The future doesn't keep the events, which saves memory while many requests wait.
             Ok((StageResult::Staged(commit, id), _)) => async move {
@@ -44,17 +30,15 @@ impl WalAppender {
             }
             .boxed(),
             Ok((attempt, encoded)) => {
-                let engine = Arc::clone(engine);
+                let engine = Arc::clone(self);
                 async move { engine.finish_append(&encoded, attempt).await }.boxed()
             }
         }
     }
-}
 
-impl Engine {
-    /// Appends an event and waits until it is durable. `may_replay_again` matters only if the event replays a dead
-    /// letter: it skips the check that the dead letter wasn't replayed before.
-    pub(super) async fn append_event(
+    /// Appends the replay of a dead letter, and waits until it is durable. `may_replay_again` skips the check that the
+    /// dead letter wasn't replayed before.
+    pub(super) async fn append_replay(
         &self,
         event: Event,
         may_replay_again: bool,

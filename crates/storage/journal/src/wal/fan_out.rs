@@ -16,9 +16,7 @@ use crate::{
     AppendError,
     fan_out::{Cursors, FanOutLog, StoredGroups, VolumeReservation},
 };
-use base::{
-    Group, IngestorUid, Millis, PackedEvent, Position, QueueId, RecordId, locks::FairGuard,
-};
+use base::{Event, Group, IngestorUid, Millis, Position, QueueId, RecordId, locks::FairGuard};
 
 const CURSORS_FILE: &str = "fan-out.json";
 
@@ -115,11 +113,7 @@ impl FanOutLog for WalFanOut {
         })
     }
 
-    fn amend(
-        &self,
-        position: Position,
-        event: PackedEvent,
-    ) -> BoxFuture<'_, Result<(), AppendError>> {
+    fn amend(&self, position: Position, event: Event) -> BoxFuture<'_, Result<(), AppendError>> {
         Box::pin(async move { self.0.amend(position, &event).await })
     }
 

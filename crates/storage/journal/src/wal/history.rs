@@ -4,7 +4,7 @@ use super::{
     entry::{StoredEvent, read_event, read_event_head},
     format::{CrcSeed, ENTRY_HEADER_LEN, EntryKind, decode_entry, push_entry},
 };
-use base::{Event, Millis, PackedEvent, Position, packed};
+use base::{Event, Millis, Position};
 
 /// Takes the place of an erased event. Readers of every release count it, and can't decode it.
 const ERASED: &[u8] = &[0xFF; 4];
@@ -47,24 +47,9 @@ impl Codec {
         Self(CrcSeed::for_log(salt))
     }
 
-    /// Returns the entries of these events.
-    #[must_use]
-    pub fn encode(self, events: &[(Position, Event)]) -> Vec<u8> {
-        let encode =
-            |(position, event): &(_, Event)| (*position, StoredEvent::encode(packed(event)));
-        self.encode_stored(&events.iter().map(encode).collect::<Vec<_>>())
-    }
-
-    /// Like [`Codec::encode`], for events whose headers are as the journal has them.
-    #[must_use]
-    pub fn encode_packed(self, events: &[(Position, PackedEvent)]) -> Vec<u8> {
-        let encode = |(position, event)| (position, StoredEvent::encode(event));
-        self.encode_stored(&events.iter().cloned().map(encode).collect::<Vec<_>>())
-    }
-
     /// Returns entries with the payloads that these events had in the journal. Only the headers are new.
     #[must_use]
-    pub fn encode_stored(self, events: &[(Position, StoredEvent)]) -> Vec<u8> {
+    pub fn encode(self, events: &[(Position, StoredEvent)]) -> Vec<u8> {
         let sizes = events.iter().map(|(_, it)| it.payload.len());
         let mut out = Vec::with_capacity(sizes.map(|it| ENTRY_HEADER_LEN + it).sum());
         for (position, event) in events {

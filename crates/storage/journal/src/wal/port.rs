@@ -1,38 +1,21 @@
 //! Implements the journal's traits (`Log`, `Endpoints`, `Intake` and `Letters`) for the journal on disk.
 
-use std::{borrow::Cow, sync::Arc};
+use std::sync::Arc;
 
 use futures::{FutureExt as _, future::BoxFuture};
 
-use super::{
-    Wal, append::WalAppender, batch, committer, engine::lock, index::Ingestor, read, subscription,
-};
+use super::{Wal, batch, committer, engine::lock, index::Ingestor, read, subscription};
 use crate::{
-    AppendError, Appended, Appender, Appending, DeadLetter, Epoch, Event, EventOutcome, Holder,
-    IngestorUid, KeyHash, LetterId, LetterSummary, LogId, Millis, RecordId, Share, SpecDigest,
-    SpecText, Stats, Subscription, SubscriptionError, Tally,
+    AppendError, Appended, Appending, CompressedBody, DeadLetter, Epoch, Event, EventOutcome,
+    Holder, IngestorUid, KeyHash, LetterId, LetterSummary, LogId, Millis, RecordId, Share,
+    SpecDigest, SpecText, Stats, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     forward::ForwardQueues,
     port::{Endpoints, Intake, Letters, Log},
 };
-use base::{BorrowedEvent, EventWith, Group, Headers, PackedEvent, packed, with_headers};
+use base::Group;
 
-impl Wal {
-    /// Serves the released methods that append, whose events have other forms.
-    fn append_as_group(
-        &self,
-        copies: &[EventWith<impl Headers>],
-        event: &EventWith<impl Headers>,
-        is_filtered: bool,
-    ) -> Appending {
-        let mut group = Group::new(copies.iter().map(packed).collect(), packed(event));
-        group.is_filtered = is_filtered;
-        WalAppender(Arc::clone(&self.engine)).append(&group)
-    }
-}
-
-#[deny(clippy::missing_trait_methods)]
 impl Log for Wal {
     fn log(&self) -> LogId {
         self.engine.log_id
@@ -54,39 +37,16 @@ impl Log for Wal {
         self.forget_ingestor(ingestor.clone()).boxed()
     }
 
-    fn append(&self, event: Event) -> BoxFuture<'_, Result<Appended, AppendError>> {
-        // `true` is `may_replay_again`, which matters only for replays of dead letters.
-        self.engine.append_event(event, true).boxed()
+    fn append(&self, group: &Group, compressed: Option<&CompressedBody>) -> Appending {
+        self.engine.append(group, compressed)
     }
 
-    fn append_with(self: Arc<Self>, event: Event, headers: &[(&str, Cow<'_, str>)]) -> Appending {
-        let copies: [Event; 0] = [];
-        self.append_as_group(&copies, &with_headers(&event, headers), false)
+    fn compresses_bodies(&self) -> bool {
+        self.engine.compresses_bodies
     }
 
-    fn append_group(self: Arc<Self>, copies: &[Event], event: &Event) -> Appending {
-        self.append_as_group(copies, event, false)
-    }
-
-    fn append_filtered_group(self: Arc<Self>, copies: &[Event], event: &Event) -> Appending {
-        self.append_as_group(copies, event, true)
-    }
-
-    fn append_packed_group(
-        self: Arc<Self>,
-        copies: &[PackedEvent],
-        event: &BorrowedEvent<'_>,
-        is_filtered: bool,
-    ) -> Appending {
-        self.append_as_group(copies, event, is_filtered)
-    }
-
-    fn appender(&self) -> Option<Arc<dyn Appender>> {
-        Some(Arc::new(WalAppender(Arc::clone(&self.engine))))
-    }
-
-    fn forward_queues(&self) -> Option<Arc<dyn ForwardQueues>> {
-        Some(subscription::open_forward_queues(Arc::clone(&self.engine)))
+    fn forward_queues(&self) -> Arc<dyn ForwardQueues> {
+        subscription::open_forward_queues(Arc::clone(&self.engine))
     }
 
     fn remembers(&self, ingestor: &IngestorUid, key: &KeyHash, now: Millis) -> bool {
@@ -207,7 +167,7 @@ impl Letters for Wal {
             if self.engine.replays_erased_letter(&event) {
                 return Err(AppendError::AlreadyReplayed);
             }
-            match self.engine.append_event(event, force).await? {
+            match self.engine.append_replay(event, force).await? {
                 Appended::Accepted(id) => Ok(id),
                 // This variant means a duplicate delivery, which can't occur without an idempotency key.
                 Appended::Replayed(earlier) => Ok(earlier.record),

@@ -14,8 +14,8 @@ use std::{
 };
 
 use base::{
-    Bucket, Event, IngestorUid, Letter, LetterId, Millis, Origin, PayloadDigest, Position, Record,
-    RecordId, SpecDigest, assert_matches,
+    Bucket, Event, IngestorUid, Letter, LetterId, Millis, Origin, PackedHeaders, PayloadDigest,
+    Position, Record, RecordId, SpecDigest, assert_matches,
     testing::{
         clock::ManualClock,
         disk::{Faults, SimDisk},
@@ -24,8 +24,10 @@ use base::{
 };
 use futures::{FutureExt as _, future::BoxFuture};
 use zen_fabric_journal::{
-    AppendError, Appended, EventOutcome, FetchLimit, ItemCounts, Journal, OutcomeKind,
-    Subscription, SubscriptionError, Tally, subscriber,
+    AppendError, Appended, EventOutcome, FetchLimit, ItemCounts, OutcomeKind, Subscription,
+    SubscriptionError, Tally,
+    port::{Endpoints as _, Letters as _, Log as _},
+    subscriber,
     testing::{
         events::{self, delivery_key},
         storage::power_fails_after,
@@ -281,7 +283,7 @@ impl History {
             if !self.random.chance(20) {
                 continue;
             }
-            let again = self.drive(self.wal().append(sent.event));
+            let again = self.drive(self.wal().append(&sent.event.into(), None));
             assert!(
                 matches!(&again, Ok(Appended::Replayed(seen)) if seen.record == id),
                 "event {n}: {again:?}"
@@ -344,7 +346,7 @@ impl History {
                 .random
                 .chance(60)
                 .then(|| delivery_key(format!("key {n}"))),
-            headers: vec![("x".into(), n.to_string().into())],
+            headers: PackedHeaders::new(&[("x", n.to_string())]),
             ..events::event(&uid(ingestor), spec, body)
         }
     }
@@ -367,7 +369,7 @@ impl History {
 
     fn start_append(&mut self, operation: Operation, event: Event) {
         let wal = self.wal();
-        let append = async move { Answer::Append(wal.append(event).await) };
+        let append = async move { Answer::Append(wal.append(&event.into(), None).await) };
         self.start_call(operation, append.boxed());
     }
 

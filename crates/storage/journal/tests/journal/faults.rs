@@ -12,7 +12,9 @@ use base::{
     },
 };
 use zen_fabric_journal::{
-    AppendError, Appended, Journal, Subscription, SubscriptionError, subscriber,
+    AppendError, Appended, Subscription, SubscriptionError,
+    port::{Endpoints as _, Log as _},
+    subscriber,
     testing::{
         events::{
             self, assert_tally_adds_up, dead_letter, delivery_key, fetch_all, fetch_limit, observed,
@@ -101,7 +103,7 @@ async fn filled_disk(records: usize) -> SimDisk {
     let disk = SimDisk::new(1);
     let journal = start(&disk, options(), &clock()).await;
     for n in 0..records {
-        journal.append(event(n)).await.unwrap();
+        journal.append(&event(n).into(), None).await.unwrap();
     }
     let subscription = subscribe(&journal).await;
     commit(&subscription, &served(&subscription).await[..3]).await;
@@ -191,7 +193,7 @@ async fn damaged_record_is_skipped() {
     let subscription = subscribe(&journal).await;
     commit(&subscription, &served(&subscription).await).await;
     for n in 40..120 {
-        journal.append(event(n)).await.unwrap();
+        journal.append(&event(n).into(), None).await.unwrap();
         commit(&subscription, &served(&subscription).await).await;
     }
     drop(subscription);
@@ -281,7 +283,7 @@ async fn full_disk_refuses_and_recovers() {
     });
     let mut accepted = 0;
     let refused = loop {
-        match journal.append(event(accepted)).await {
+        match journal.append(&event(accepted).into(), None).await {
             Ok(_) => accepted += 1,
             Err(error) => break error,
         }
@@ -297,7 +299,7 @@ async fn full_disk_refuses_and_recovers() {
         commit(&subscription, chunk).await;
     }
     for n in accepted.. {
-        match journal.append(event(n)).await {
+        match journal.append(&event(n).into(), None).await {
             Ok(_) => break,
             Err(error) => assert!(
                 error == AppendError::NoSpace && n < accepted + 2000,
@@ -325,13 +327,16 @@ async fn start_on_a_full_disk_processes_events() {
         ..Faults::default()
     });
     let mut accepted = 0;
-    while journal.append(event(accepted)).await.is_ok() {
+    while journal.append(&event(accepted).into(), None).await.is_ok() {
         accepted += 1;
     }
     journal.close().await;
     let journal =
         Wal::open_on(Arc::new(disk.clone()), options, Arc::new(clock.clone()), 1).unwrap();
-    assert_eq!(journal.append(event(0)).await, Err(AppendError::NoSpace));
+    assert_eq!(
+        journal.append(&event(0).into(), None).await,
+        Err(AppendError::NoSpace)
+    );
     let subscription = subscribe(&journal).await;
     let records = served(&subscription).await;
     assert_eq!(records.len(), accepted);
@@ -345,7 +350,7 @@ async fn start_on_a_full_disk_processes_events() {
     }
     eventually("events are accepted again", async || {
         clock.advance(Duration::from_millis(300));
-        journal.append(event(accepted)).await.is_ok()
+        journal.append(&event(accepted).into(), None).await.is_ok()
     })
     .await;
     let accepted = u64::try_from(accepted).unwrap();
@@ -356,11 +361,11 @@ async fn start_on_a_full_disk_processes_events() {
 async fn failed_sync_is_never_served() {
     let (disk, clock) = (SimDisk::new(3), clock());
     let mut journal = start(&disk, options(), &clock).await;
-    journal.append(event(0)).await.unwrap();
+    journal.append(&event(0).into(), None).await.unwrap();
     fail_syncs(&disk);
-    let refused = journal.append(event(1)).await;
+    let refused = journal.append(&event(1).into(), None).await;
     assert_matches!(refused, Err(AppendError::Disk(_)));
-    let still = journal.append(event(2)).await;
+    let still = journal.append(&event(2).into(), None).await;
     assert_matches!(still, Err(AppendError::Disk(_)));
     let claims = subscriber::claims([Bucket(0)]);
     let subscription = subscriber::subscribe(journal.as_ref(), "x#1", claims).await;
@@ -368,7 +373,7 @@ async fn failed_sync_is_never_served() {
     assert_matches!(subscription, Err(SubscriptionError::Disk(_)));
     disk.set_faults(Faults::default());
     for n in 0..2000 {
-        match journal.append(event(3)).await {
+        match journal.append(&event(3).into(), None).await {
             Ok(Appended::Accepted(_)) => break,
             other => assert!(n < 1999, "{other:?}"),
         }
@@ -402,14 +407,14 @@ async fn failed_sync_is_rewritten_on_start() {
         let disk = SimDisk::new(seed);
         let journal = start(&disk, options(), &clock()).await;
         fail_syncs(&disk);
-        let refused = journal.append(keyed()).await;
+        let refused = journal.append(&keyed().into(), None).await;
         assert_matches!(refused, Err(AppendError::Disk(_)));
         // Only the process is started again, not the machine, so the refused write can still be read.
         journal.close().await;
         drop(journal);
         disk.set_faults(Faults::default());
         let journal = open(&disk).unwrap();
-        let again = journal.append(keyed()).await.unwrap();
+        let again = journal.append(&keyed().into(), None).await.unwrap();
         replayed += usize::from(matches!(again, Appended::Replayed(_)));
         let record = match again {
             Appended::Accepted(id) => id,

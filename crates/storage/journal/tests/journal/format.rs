@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
 use base::{IngestorUid, assert_matches, time::SystemClock};
 use zen_fabric_journal::{
-    Journal as _,
+    port::Log as _,
     wal::{OpenError, Options, RecoverError, Wal},
 };
 

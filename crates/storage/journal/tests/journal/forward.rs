@@ -13,7 +13,7 @@ mod id_files;
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
 use base::{
-    Bucket, Event, IngestorUid, Letter, Position, SpecDigest, assert_matches,
+    Bucket, Event, Group, IngestorUid, Letter, PackedHeaders, Position, SpecDigest, assert_matches,
     mistakes::Mistakes,
     testing::{
         disk::{Faults, SimDisk},
@@ -23,9 +23,10 @@ use base::{
 };
 use futures::FutureExt as _;
 use zen_fabric_journal::{
-    AppendError, Appended, Journal,
+    AppendError, Appended, Appending, StoredEvent,
     forward::ForwardQueues,
     mistakes::Mistake,
+    port::{Endpoints as _, Log as _},
     subscriber,
     testing::{
         events::{
@@ -78,7 +79,7 @@ impl Stepped {
         let disk = Arc::new(disk.clone());
         let wal = Wal::open_manual(disk, options, Arc::new(clock()), 7).unwrap();
         let journal = Self {
-            queues: wal.forward_queues().unwrap(),
+            queues: wal.forward_queues(),
             wal,
         };
         for id in ids() {
@@ -103,13 +104,13 @@ impl Stepped {
     /// Appends event number `n` with a copy for each queue.
     fn append(&self, n: u64, bytes: usize) -> Result<Appended, AppendError> {
         let (copies, own) = group(n, bytes);
-        self.drive(Arc::clone(&self.wal).append_group(&copies, &own))
+        self.drive(append_group(&self.wal, &copies, &own))
     }
 
     /// Appends event number `n` of an Ingestor that only forwards.
     fn append_filtered(&self, n: u64, bytes: usize) -> Result<Appended, AppendError> {
         let (copies, own) = group(n, bytes);
-        self.drive(Arc::clone(&self.wal).append_filtered_group(&copies, &own))
+        self.drive(append_filtered_group(&self.wal, &copies, &own))
     }
 
     fn positions(&self, queue: &IngestorUid) -> Vec<Position> {
@@ -125,9 +126,20 @@ impl Stepped {
         let events = self.drive(self.queues.read(queue, positions)).unwrap();
         events
             .iter()
-            .map(|event| event.as_ref().unwrap().event_id.parse().unwrap())
+            .map(|it| it.as_ref().unwrap().event.event_id.parse().unwrap())
             .collect()
     }
+}
+
+fn append_group(wal: &Wal, copies: &[Event], own: &Event) -> Appending {
+    wal.append(&Group::new(copies.to_vec(), own.clone()), None)
+}
+
+/// Appends the event of an Ingestor that makes no Observations.
+fn append_filtered_group(wal: &Wal, copies: &[Event], own: &Event) -> Appending {
+    let mut group = Group::new(copies.to_vec(), own.clone());
+    group.is_filtered = true;
+    wal.append(&group, None)
 }
 
 /// The history's files had these bytes when it still encoded each event anew.
@@ -135,16 +147,16 @@ impl Stepped {
 fn the_history_gets_the_entries_that_the_queue_has() {
     let (journal, [_, queue, _]) = (Stepped::open(&SimDisk::new(1), options()), ids());
     let ([mut copy, _], own) = group(1, 100);
-    copy.headers = vec![("a".into(), "Müller".into()), ("a".into(), "".into())];
+    copy.headers = PackedHeaders::new(&[("a", "Müller"), ("a", "")]);
     (copy.query, copy.traceparent) = ("b=1".into(), Some("00-1".into()));
-    accepted(journal.drive(Arc::clone(&journal.wal).append_group(&[copy.clone()], &own)));
+    accepted(journal.drive(append_group(&journal.wal, &[copy.clone()], &own)));
     let position = journal.positions(&queue)[0];
-    let read = journal.drive(journal.queues.read_stored(&queue, &[position]));
+    let read = journal.drive(journal.queues.read(&queue, &[position]));
     let stored = read.unwrap().remove(0).unwrap();
     let codec = zen_fabric_journal::wal::history::Codec::new(42);
-    let file = codec.encode_stored(&[(position, stored)]);
+    let file = codec.encode(&[(position, stored)]);
     assert_eq!(codec.decode(&file)[0].event().as_ref(), Some(&copy));
-    assert_eq!(file, codec.encode(&[(position, copy)]));
+    assert_eq!(file, codec.encode(&[(position, StoredEvent::encode(copy))]));
 }
 
 #[test]
@@ -277,7 +289,7 @@ fn no_idempotency_key_survives_a_crash_without_its_copies() {
                         events
                             .iter()
                             .flatten()
-                            .map(|it| it.event_id.parse::<u64>().unwrap()),
+                            .map(|it| it.event.event_id.parse::<u64>().unwrap()),
                     );
                     drop(journal.drive(journal.queues.mark_sent(&billing, &sent)));
                 }

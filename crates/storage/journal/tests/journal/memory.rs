@@ -7,7 +7,8 @@ use base::{
     testing::{checks::soon, disk::SimDisk},
 };
 use zen_fabric_journal::{
-    Journal as _, subscriber,
+    port::Log as _,
+    subscriber,
     testing::{
         events::{accepted, event, fetch_limit},
         storage::clock,
@@ -33,7 +34,11 @@ async fn large_fetches_wait_for_memory() {
         let mut uids = (0..).map(|n| IngestorUid(format!("{name}{n}").into()));
         let uid = uids.find(|uid| buckets.insert(Bucket::of(uid))).unwrap();
         let spec = journal.put_spec(&uid, "{}".into()).await.unwrap();
-        accepted(journal.append(event(&uid, spec, vec![0; bytes])).await);
+        accepted(
+            journal
+                .append(&event(&uid, spec, vec![0; bytes]).into(), None)
+                .await,
+        );
         let claims = subscriber::claims([Bucket::of(&uid)]);
         let core = subscriber::subscribe(journal.as_ref(), &format!("{name}#1"), claims).await;
         cores.push((core.unwrap(), uid));

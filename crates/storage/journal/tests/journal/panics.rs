@@ -16,8 +16,9 @@ use base::{
 };
 use futures::FutureExt as _;
 use zen_fabric_journal::{
-    AppendError, Journal as _, SubscriptionError,
+    AppendError, SubscriptionError,
     batch::BatchError,
+    port::{Endpoints as _, Intake as _, Log as _},
     testing::events::{self, NOW, batch, subscribe_all},
     wal::{Options, Wal},
 };
@@ -61,18 +62,19 @@ async fn committer_panic_fails_callers() {
     let journal = Wal::open_on(Arc::new(panicking), options.clone(), clock.clone(), 1).unwrap();
     journal.put_spec(&uid(), "{}".into()).await.unwrap();
     let subscription = subscribe_all(&*journal).await;
-    journal.append(event(0)).await.unwrap();
+    journal.append(&event(0).into(), None).await.unwrap();
     subscription.ready().await.unwrap();
     *armed.0.lock().unwrap() = true;
 
     let (lost, ready) =
-        soon(async { tokio::join!(journal.append(event(1)), subscription.ready()) }).await;
+        soon(async { tokio::join!(journal.append(&event(1).into(), None), subscription.ready()) })
+            .await;
     let refused =
         |error: &AppendError| matches!(error, AppendError::Disk(_) | AppendError::Closing);
     assert!(lost.as_ref().is_err_and(refused), "{lost:?}");
     assert_matches!(ready, Err(SubscriptionError::Closing));
     soon(journal.broken().cancelled()).await;
-    let later = soon(journal.append(event(2))).await;
+    let later = soon(journal.append(&event(2).into(), None)).await;
     assert!(later.as_ref().is_err_and(refused), "{later:?}");
     let commit = soon(subscription.commit(&uid(), Vec::new())).await;
     assert!(commit.is_err());

@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use base::{IngestorUid, SpecDigest, time::SystemClock};
 use zen_fabric_journal::{
-    AppendError, Journal as _,
+    AppendError,
+    port::{Endpoints as _, Log as _},
     testing::events::event,
     wal::{Options, Wal},
 };
@@ -19,7 +20,7 @@ fn spec(namespace: &str, ingestor: &str) -> String {
 async fn append(journal: &Wal, namespace: &str, ingestor: &str) -> Result<(), AppendError> {
     let spec = SpecDigest::of(&spec(namespace, ingestor));
     let event = event(&IngestorUid(ingestor.into()), spec, vec![b'x'; BODY]);
-    journal.append(event).await.map(drop)
+    journal.append(&event.into(), None).await.map(drop)
 }
 
 /// Appends events of three Ingestors in the namespace `busy` to the journal until it refuses one; returns the error.

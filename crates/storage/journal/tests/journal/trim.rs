@@ -7,12 +7,13 @@
 use std::{os::unix::fs::MetadataExt as _, path::Path, sync::Arc, time::Duration};
 
 use base::{
-    Event, IngestorUid, Millis, PayloadDigest, SpecDigest,
+    Event, IngestorUid, Millis, PackedHeaders, PayloadDigest, SpecDigest,
     time::{Clock, SystemClock},
 };
 use sha2::{Digest as _, Sha256};
 use zen_fabric_journal::{
-    Journal, Stats, Subscription,
+    Stats, Subscription,
+    port::{Endpoints as _, Log as _},
     testing::events::{self, delivery_key, fetch_all, observed, subscribe_all},
     wal::{Options, Wal},
 };
@@ -31,7 +32,7 @@ fn event(n: u64, ingestor: &IngestorUid, now: Millis) -> Event {
         key: Some(delivery_key(n.to_le_bytes())),
         payload: PayloadDigest(hash.into()),
         accepted_at: now,
-        headers: vec![("content-type".into(), "application/json".into())],
+        headers: PackedHeaders::new(&[("content-type", "application/json")]),
         ..events::event(ingestor, SpecDigest::of("{}"), body)
     }
 }
@@ -111,7 +112,10 @@ async fn paused_ingestor_keeps_only_its_records() {
     for batch in 0..records / BATCH {
         let appends = (0..BATCH).map(|n| {
             let n = batch * BATCH + n;
-            journal.append(event(n, if n % 10 == 0 { &paused } else { &busy }, now))
+            journal.append(
+                &event(n, if n % 10 == 0 { &paused } else { &busy }, now).into(),
+                None,
+            )
         });
         for appended in futures::future::join_all(appends).await {
             appended.unwrap();

@@ -6,7 +6,7 @@ use base::{IngestorUid, Millis, testing::clock::ManualClock};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use journal::{
-    Journal as _,
+    port::{Endpoints as _, Log as _},
     wal::{Options, Wal},
 };
 
@@ -68,13 +68,10 @@ async fn the_sample_of_format_3_is_restored() {
     assert_eq!(read(held.history_disk.as_ref(), "small"), b"only an end");
     let clock = Arc::new(ManualClock::at(Millis(0)));
     let wal = Wal::open_disk(Arc::clone(&held.journal_disk), Options::default(), clock).unwrap();
-    let (queues, queue) = (
-        wal.forward_queues().unwrap(),
-        IngestorUid("uid/billing".into()),
-    );
+    let (queues, queue) = (wal.forward_queues(), IngestorUid("uid/billing".into()));
     assert!(wal.tally(&queue).backlog_bytes < 1_000);
     let position = queues.oldest_after(&queue, None).unwrap().position;
-    let stored = queues.read_stored(&queue, &[position]).await.unwrap();
+    let stored = queues.read(&queue, &[position]).await.unwrap();
     assert_eq!(stored[0].as_ref().unwrap().event.body, vec![b'x'; 10_000]);
 }
 

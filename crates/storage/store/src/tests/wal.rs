@@ -10,7 +10,7 @@ use std::{
 use base::{Millis, disk::Disk, tasks::Tasks, testing::clock::ManualClock, time::SystemClock};
 use journal::{
     Journal,
-    cases::{CASES, Limits, Storage},
+    cases::{Access, CASES, Limits, Storage, direct},
     wal::{Options, Wal},
 };
 use parking_lot::Mutex;
@@ -33,6 +33,7 @@ use crate::{
     testing::handover::Handover,
     volume::Fault,
 };
+use futures::future::BoxFuture;
 
 /// A gateway that is started and killed again and again.
 pub(super) struct Machine {
@@ -161,6 +162,10 @@ impl Storage for Machine {
 
     fn clock(&self) -> &ManualClock {
         &self.clock
+    }
+
+    fn access(&self, journal: Arc<dyn Journal>) -> BoxFuture<'_, Access> {
+        direct(journal)
     }
 }
 

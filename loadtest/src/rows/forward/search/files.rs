@@ -3,8 +3,8 @@
 use std::{io, ops::Range};
 
 use base::{
-    Event, HISTORY_QUEUE, IngestorUid, Millis, Origin, PayloadDigest, Position, SpecDigest,
-    disk::Disk,
+    Event, HISTORY_QUEUE, IngestorUid, Millis, Origin, PackedHeaders, PayloadDigest, Position,
+    SpecDigest, disk::Disk,
 };
 use decide::forward::{
     records::{DESTINATIONS_NOTE, REQUEST_ID_NOTE},
@@ -12,7 +12,7 @@ use decide::forward::{
 };
 use delivery::attempts::AttemptLine;
 use harness::endpoints::LOAD;
-use journal::wal::history::Codec;
+use journal::{StoredEvent, wal::history::Codec};
 
 pub(super) const INGESTOR: &str = "kept";
 pub(super) const DESTINATION: &str = "service";
@@ -65,7 +65,7 @@ impl History {
                 serde_json::to_writer(&mut lines, &line)?;
                 lines.push(b'\n');
             }
-            events.push((position(number), event));
+            events.push((position(number), StoredEvent::encode(event)));
         }
         let Range { start, end } = numbers;
         let name = format!(
@@ -123,9 +123,7 @@ impl History {
             accepted_at: self.time_of(number),
             origin: Origin::Request,
             traceparent: None,
-            headers: headers
-                .map(|(name, value)| (name.into(), value.into()))
-                .into(),
+            headers: PackedHeaders::new(&headers),
             query: "".into(),
             body: format!("{body:1024}").into(),
         }

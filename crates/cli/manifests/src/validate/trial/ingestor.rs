@@ -12,7 +12,7 @@ use super::{
     sharing::SharedDestination,
     title,
 };
-use crate::judge::{self, Headers};
+use crate::judge::{self};
 use crate::{
     comment::one_line,
     objects::kind,
@@ -26,8 +26,8 @@ use api::{
     paths,
 };
 use base::{
-    Event, IngestorUid, LogId, Millis, Origin, PayloadDigest, Position, Record, RecordId,
-    SpecDigest,
+    Event, IngestorUid, LogId, Millis, Origin, PackedHeaders, PayloadDigest, Position, Record,
+    RecordId, SpecDigest,
 };
 use command::cluster::text_at;
 use decide::changes::{CHANGE_HEADER, CHANGES_HEADER, ChangeExpressions, Values};
@@ -425,7 +425,7 @@ fn informer_event(ingestor: &Ingestor, object: &Value) -> Option<Arrival> {
     if own.is_some_and(|own| !namespace.is_empty() && own != namespace) {
         return None;
     }
-    let mut headers = vec![("content-type".into(), "application/json".into())];
+    let mut headers = PackedHeaders::new(&[("content-type", "application/json")]);
     // A file has no previous version, so each value comes from none.
     if !informer.on_change_of.is_empty() {
         let expressions = ChangeExpressions::new(&informer.on_change_of).ok()?;
@@ -434,8 +434,7 @@ fn informer_event(ingestor: &Ingestor, object: &Value) -> Option<Arrival> {
             return Some(Err(error));
         }
         let changes = expressions.describe(&Values::default(), &values);
-        headers.push((CHANGE_HEADER.into(), "updated".into()));
-        headers.push((CHANGES_HEADER.into(), changes.into()));
+        headers = headers.with([(CHANGE_HEADER, "updated"), (CHANGES_HEADER, &changes)]);
     }
     match embedded::selects(object, &informer.label_selector, &informer.field_selector) {
         Ok(is_selected) => {
@@ -446,7 +445,7 @@ fn informer_event(ingestor: &Ingestor, object: &Value) -> Option<Arrival> {
 }
 
 /// Makes an event of a request that no gateway has accepted. Its ids, digests and time are placeholders.
-pub(in crate::validate) fn trial_event(headers: Headers, body: Vec<u8>) -> Event {
+pub(in crate::validate) fn trial_event(headers: PackedHeaders, body: Vec<u8>) -> Event {
     Event {
         ingestor: IngestorUid("".into()),
         spec: SpecDigest([0; 32]),

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::{objects::kind, validate::Document};
 use api::{Destination, Ingestor, destination::Http};
-use base::PackedEvent;
+use base::Event;
 use delivery::shape::{Shape, Warning};
 use verify::Descriptor;
 
@@ -59,7 +59,7 @@ impl Service {
     }
 
     /// Returns the request for the copy of an event, or why there would be none.
-    pub(super) fn request(&self, copy: &PackedEvent) -> Result<ShownRequest, String> {
+    pub(super) fn request(&self, copy: &Event) -> Result<ShownRequest, String> {
         let references = self
             .spec
             .headers

@@ -9,7 +9,7 @@ use crate::{
     validate::{Document, server::DEFAULT_NAMESPACE},
 };
 use api::{Destination, Ingestor};
-use base::{LogId, PackedEvent, Position, RecordId};
+use base::{Event, LogId, Position, RecordId};
 use command::cluster::text_at;
 use decide::forward::{SharedEvent, SharingCondition, TeamVariable};
 
@@ -100,7 +100,7 @@ impl SharedDestination {
     }
 
     /// Returns a sentence for each subscriber.
-    pub(super) fn describe(&self, copy: &PackedEvent) -> Vec<String> {
+    pub(super) fn describe(&self, copy: &Event) -> Vec<String> {
         if self.teams.is_empty() {
             return vec![format!(
                 "to see who gets it, add the subscribers of {} and their Namespaces to the files",

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::{catalog::Catalog, journals::specs::ActiveSpecs, manifests::Manifest};
 use base::{HISTORY_QUEUE, IngestorUid};
 use endpoint::routes::State;
-use journal::facts::IngestorState;
 use region::drift::{self, OutputsInForce};
+use reports::facts::IngestorState;
 
 impl Catalog {
     /// Returns the specs that the local journal has for an Ingestor's new events.

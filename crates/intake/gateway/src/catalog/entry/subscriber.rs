@@ -3,7 +3,7 @@
 use super::Entry;
 use crate::catalog::{name_of, subscriptions::SubscriberSettings};
 use api::{condition::Reason, ingestor::Subscription};
-use journal::facts::IngestorState;
+use reports::facts::IngestorState;
 
 impl Entry {
     pub(in crate::catalog) fn subscriber_settings(&self) -> Option<SubscriberSettings> {

@@ -1,7 +1,7 @@
 //! Tests that an endpoint never accepts an event without the outputs that its Ingestor has.
 
 use super::*;
-use journal::facts::Refusal;
+use reports::facts::Refusal;
 
 fn forwarding(entries: Value) -> Value {
     json!({ "spec": { "output": { "destinations": entries } } })

@@ -13,10 +13,8 @@ use tokio::time::Instant;
 use super::cluster::{BANK, Cluster, MOODY, ORDERS, SERVICE};
 use base::{Epoch, IngestorUid, LogId, QueueId};
 use delivery::lanes::Arbiter;
-use journal::{
-    Journal as _,
-    pace::{Ask, Subject},
-};
+use journal::port::Log as _;
+use reports::pace::{Ask, Subject};
 use zen_fabric_lifecycle::ServedJournal;
 
 pub(super) const PASS_EVERY: Duration = Duration::from_millis(100);
@@ -79,7 +77,7 @@ impl Core {
                     epoch: Epoch(1),
                     subject: Subject::Order(queue.clone(), arbiter.bounds(log, &awaited)),
                 };
-                for (_, marks) in journal.handle.paced().unwrap().pace(vec![ask]).marks {
+                for (_, marks) in journal.handle.paced().pace(vec![ask]).marks {
                     arbiter.record(log, marks);
                 }
             }

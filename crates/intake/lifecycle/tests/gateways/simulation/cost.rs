@@ -10,6 +10,7 @@ use super::{
     fleet::Fleet,
     traffic::SMALL,
 };
+use journal::port::Log as _;
 
 /// Longer than the longest wait for a checkpoint.
 const UNTIL_CHECKPOINT: Duration = Duration::from_mins(11);
@@ -87,7 +88,7 @@ fn marks_and_the_history_share_the_commits_of_events() {
         let commits = Requests::during(fleet, sending).await.writes("/commit-");
         assert!(commits.len() <= EVENTS * 5 / 4, "{} commits", commits.len());
         for pod in fleet.pods() {
-            assert_eq!(journal::Journal::stats(&*pod.own_journal().wal).backlog, 0);
+            assert_eq!(pod.own_journal().wal.stats().backlog, 0);
         }
     });
 }

@@ -23,7 +23,7 @@ use base::{
     testing::{clock::RuntimeClock, seeded::Seeded},
 };
 use config::Config;
-use journal::Journal as _;
+use journal::port::{Endpoints as _, Log as _};
 use ops::admin::journals::JournalState;
 use outbound::testing::set_receivers;
 use zen_fabric_lifecycle::ServedJournal;

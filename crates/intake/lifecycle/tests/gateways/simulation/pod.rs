@@ -24,7 +24,7 @@ use config::Config;
 use gateway::{
     Options, PreparedGateway, Surroundings, journals::JournalChoice, testing::SocketlessGateway,
 };
-use journal::{Journal as _, wal::Wal};
+use journal::{port::Log as _, wal::Wal};
 use ops::ready::Readiness;
 use region::ring::{self, Ring};
 use store::{HeldJournal, Lease, testing::MemoryStore};

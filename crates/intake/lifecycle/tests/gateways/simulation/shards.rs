@@ -13,7 +13,7 @@ use super::{
     traffic::{SMALL, ServiceState},
 };
 use config::Config;
-use journal::Journal as _;
+use journal::port::Endpoints as _;
 
 const SHARD_SIZE: usize = 2;
 

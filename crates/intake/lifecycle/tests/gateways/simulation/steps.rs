@@ -20,7 +20,7 @@ use super::{
     require,
     traffic::{ServiceState, address_of, payloads_in},
 };
-use journal::Journal as _;
+use journal::port::Endpoints as _;
 
 const INGESTORS: [&str; 3] = [HOOK, ORDERS, UNKEPT];
 

@@ -143,12 +143,11 @@ impl World {
         let id = format!("evt/{}{}", self.events.len(), "x".repeat(padding));
         event.event_id = format!("header/{id}").into();
         self.ids.extend([id, event.event_id.to_string()]);
-        event
-            .headers
-            .push((DESTINATIONS_NOTE.into(), DESTINATIONS.join(",").into()));
-        event
-            .headers
-            .push((REQUEST_ID_NOTE.into(), self.new_uuid().into()));
+        let (names, request_id) = (DESTINATIONS.join(","), self.new_uuid());
+        event.headers = event.headers.with([
+            (DESTINATIONS_NOTE, &*names),
+            (REQUEST_ID_NOTE, &*request_id),
+        ]);
         self.events.push(event.clone());
         event
     }

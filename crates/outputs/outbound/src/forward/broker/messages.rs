@@ -10,7 +10,7 @@ use crate::{
 };
 use api::destination::DestinationReason;
 use base::quote::Quote;
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// A broker's failure in our own words, and in the broker's. Neither has the Destination's secret.
 #[derive(Clone)]

@@ -22,7 +22,7 @@ use api::{
     },
 };
 use delivery::shape::{InvalidField, MessageShape};
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// Reads the settings of a broker, with the Secrets that they name.
 pub(in crate::forward) struct SettingsReader<'a, 'b> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use http::HeaderValue;
 
 use crate::forward::large_bodies::LargeBodyLock;
-use base::PackedEvent;
+use base::Event;
 use delivery::shape::{Message, MessageShape};
 
 pub(super) struct Shaper {
@@ -17,7 +17,7 @@ pub(super) struct Shaper {
 }
 
 impl Shaper {
-    pub(super) async fn message(self: &Arc<Self>, copy: PackedEvent) -> Result<Message, String> {
+    pub(super) async fn message(self: &Arc<Self>, copy: Event) -> Result<Message, String> {
         if !self.shape.is_slow_for(&copy) {
             return self.shape.message(copy, &self.header_secrets);
         }

@@ -28,7 +28,7 @@ use crate::{
 };
 use api::destination::DestinationReason;
 use base::Millis;
-use journal::{facts::ForwardProblem, outgoing::NotSent};
+use reports::{facts::ForwardProblem, outgoing::NotSent};
 
 /// A token has a few KiB. The time is a third of that by which a token is renewed before its end.
 const ANSWER_LIMITS: Bounds = Bounds {

@@ -9,7 +9,7 @@ use kube::ResourceExt as _;
 
 use super::HttpReceiver;
 use api::annotations::REPLY_FROM;
-use base::PackedEvent;
+use base::Event;
 use delivery::reply::{Reader, Reply, Withheld};
 
 /// Milliseconds for which the sender still waits. With 0, the service must reach it in another way.
@@ -59,7 +59,7 @@ impl HttpReceiver {
         Reply::of_response(response, is_whole, sender, self.target.secrets(credentials))
     }
 
-    pub(super) fn is_for_twilio(&self, copy: &PackedEvent) -> bool {
+    pub(super) fn is_for_twilio(&self, copy: &Event) -> bool {
         let sign = self
             .target
             .spec

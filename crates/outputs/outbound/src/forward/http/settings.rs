@@ -26,12 +26,12 @@ use api::{
     destination::{DestinationReason, Http, Pace, RetryOn},
     duration,
 };
-use base::PackedEvent;
+use base::Event;
 use delivery::{
     pace,
     shape::{Shape, header_value},
 };
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// Time for which settings outlast their last lookup. A queue without a token looks up every ten seconds.
 const UNUSED_KEPT_FOR: Duration = Duration::from_mins(1);
@@ -138,7 +138,7 @@ impl Settings {
     }
 
     /// Makes the request for the copy of an event, without token and signature.
-    pub(super) fn request(&self, copy: &PackedEvent) -> Result<Request<Bytes>, String> {
+    pub(super) fn request(&self, copy: &Event) -> Result<Request<Bytes>, String> {
         self.shape.request(copy, &self.header_secrets)
     }
 

@@ -10,7 +10,7 @@ use crate::{forward::health::problem, stated_time};
 use api::destination::DestinationReason;
 use base::{Millis, backoff::doubled};
 use delivery::error_codes::is_error_code;
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// Shortest time between two requests for a token.
 const ASK_EVERY: Duration = Duration::from_secs(10);

@@ -2,14 +2,14 @@
 
 use super::steps::Queue;
 use crate::forward::{budget::request_cost, receiver::Receiver};
-use base::PackedEvent;
+use base::Event;
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
     attempts::{AttemptLine, may_be_recovered},
     schedule::Attempt,
 };
-use journal::facts::ForwardProblem;
 use ops::delivery_span::DeliverySpan;
+use reports::facts::ForwardProblem;
 
 impl Queue {
     pub(super) fn keeps_attempts(&self) -> bool {
@@ -18,7 +18,7 @@ impl Queue {
     }
 
     /// Returns the line of an attempt that begins now.
-    pub(super) fn begin_line(&self, copy: &PackedEvent, number: u32) -> Box<AttemptLine> {
+    pub(super) fn begin_line(&self, copy: &Event, number: u32) -> Box<AttemptLine> {
         let destination = &self.link.spec.forward.destination;
         let now = self.shared.gateway.clock.now();
         Box::new(AttemptLine {
@@ -30,7 +30,7 @@ impl Queue {
     /// Returns the span of an attempt that begins now, which the copy's `traceparent` then names.
     pub(super) fn begin_span(
         &self,
-        copy: &mut PackedEvent,
+        copy: &mut Event,
         number: u32,
         receiver: &Receiver,
     ) -> Option<DeliverySpan> {
@@ -59,7 +59,7 @@ impl Queue {
             .shared
             .gateway
             .queues
-            .read_stored(&self.link.id, &[position])
+            .read(&self.link.id, &[position])
             .await;
         let copy = copies.ok()?.pop()??.event;
         let mut line = self.begin_line(&copy, number);

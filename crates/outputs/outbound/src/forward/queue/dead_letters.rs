@@ -11,7 +11,8 @@ use delivery::{
     attempts::AttemptLine,
     schedule::{Attempt, AttemptEnd},
 };
-use journal::{SubscriptionError, facts::ForwardProblem};
+use journal::SubscriptionError;
+use reports::facts::ForwardProblem;
 
 /// Wait after the disk has failed on a dead letter. Only another request tells whether it works again.
 const FAILED_WRITE_RETRY: Duration = Duration::from_mins(1);

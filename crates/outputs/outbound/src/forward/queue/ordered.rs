@@ -4,13 +4,14 @@ use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use super::steps::{Queue, Step};
 use crate::forward::{budget::request_cost, health::status_text, order::SharedLanes};
-use base::{Millis, PackedEvent, Position};
+use base::{Event, Millis, Position};
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
     lanes::{Lanes, Waiting, lane_of},
     schedule::{Attempt, AttemptEnd, Backlog as _, Gate, Limits, Schedule},
 };
-use journal::{SubscriptionError, facts::ForwardProblem};
+use journal::SubscriptionError;
+use reports::facts::ForwardProblem;
 
 /// Most events, and bytes of them, that are read at once to find their lanes. A larger event is read alone.
 const SORT_EVENTS: usize = 256;
@@ -118,7 +119,7 @@ impl Ordered {
         Some(position)
     }
 
-    pub(super) fn note_id(&mut self, position: Position, copy: &PackedEvent) {
+    pub(super) fn note_id(&mut self, position: Position, copy: &Event) {
         if let Some(head) = self.begun.get_mut(&position) {
             head.webhook_id = header(copy, WEBHOOK_ID_HEADER).map(str::to_owned);
         }
@@ -216,10 +217,7 @@ async fn sort(
     }
     let _memory = queue.budget.take(request_cost(bytes)).await;
     let gateway = &queue.shared.gateway;
-    let copies = gateway
-        .queues
-        .read_stored(&queue.link.id, &positions)
-        .await?;
+    let copies = gateway.queues.read(&queue.link.id, &positions).await?;
     let (now, mut lanes) = (gateway.clock.now(), shared.lanes.lock());
     for (position, copy) in positions.into_iter().zip(copies) {
         match copy.zip(queue.find(position)) {

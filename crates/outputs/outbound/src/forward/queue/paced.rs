@@ -12,13 +12,13 @@ use crate::forward::{
     window::OpenRequest,
 };
 use api::destination::DestinationReason;
-use base::{PackedEvent, failing_events::BreakingEvent};
+use base::{Event, failing_events::BreakingEvent};
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
     pace::{Diagnosis, Hold, NextAttempt, Outcome},
     schedule::Attempt,
 };
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// Number of events of a queue whose ids are kept for the status. Further ones are named after their next break.
 const MAX_BREAKING_EVENTS: usize = 16;
@@ -41,7 +41,7 @@ impl QueueTask {
         }
     }
 
-    pub(super) fn begin_request(&mut self, attempt: &Attempt, copy: &PackedEvent) -> PacedRequest {
+    pub(super) fn begin_request(&mut self, attempt: &Attempt, copy: &Event) -> PacedRequest {
         let id = || header(copy, WEBHOOK_ID_HEADER).map(str::to_owned);
         PacedRequest {
             open: self.reservations.begin_request(),

@@ -9,12 +9,12 @@ use crate::forward::{
     replies::{self, EventKey},
 };
 use api::ingestor::{ReplyResult, forward_reasons::REPLIES_WITHHELD};
-use base::{Origin, PackedEvent, Position, RecordId, pool::Permit};
+use base::{Event, Origin, Position, RecordId, pool::Permit};
 use delivery::{
     attempts::AttemptLine,
     reply::{MAX_REPLY_BYTES, Withheld},
 };
-use journal::facts::{ForwardProblem, ReplyMode};
+use reports::facts::{ForwardProblem, ReplyMode};
 
 /// An attempt whose response a sender may be waiting for.
 pub(super) struct AwaitedAttempt {
@@ -53,7 +53,7 @@ impl Queue {
     /// `None`: the Ingestor has no `reply` for this queue.
     pub(super) fn begin_reply(
         &self,
-        event: &PackedEvent,
+        event: &Event,
         position: Position,
     ) -> Option<Box<AwaitedAttempt>> {
         let (mode, gateway) = ((*self.reply_mode.lock())?, &self.shared.gateway);

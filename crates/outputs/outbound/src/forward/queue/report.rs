@@ -8,7 +8,7 @@ use super::{QueueTask, route::Route};
 use crate::forward::health::{BEHIND_AFTER, Hindrance, QueueHealth, problem};
 use api::destination::DestinationReason;
 use delivery::schedule::Trouble;
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// Longest time from a change of the queue's health until the supervisor can see it.
 const REPORT_DELAY: Duration = Duration::from_millis(500);

@@ -12,8 +12,8 @@ use base::{
     Letter, Position,
     quote::{Quote, expose_after},
 };
-use journal::facts::ForwardProblem;
 use ops::queue_requests::LastResponse;
+use reports::facts::ForwardProblem;
 
 /// What an entry takes beside its text.
 const ENTRY_BYTES: usize = 128;

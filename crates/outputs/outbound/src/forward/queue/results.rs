@@ -19,13 +19,14 @@ use crate::forward::{
     health::problem, lookup::Lookup, receiver::Receiver, send_result::SendResult,
 };
 use api::destination::DestinationReason;
-use base::{PackedEvent, time::Clock};
+use base::{Event, time::Clock};
 use decide::forward::{header, owed::OWED_HEADER};
 use delivery::{
     attempts::AttemptLine,
     schedule::{Attempt, AttemptEnd},
 };
-use journal::{SubscriptionError, facts::ForwardProblem};
+use journal::SubscriptionError;
+use reports::facts::ForwardProblem;
 
 /// Wait of a looped, expired or rejected event for which no dead letter could be stored, unless room is freed earlier.
 const UNSENDABLE_RETRY: Duration = Duration::from_mins(15);
@@ -33,11 +34,7 @@ const UNSENDABLE_RETRY: Duration = Duration::from_mins(15);
 const CUT_OFF: &str = "the gateway stopped during the request. The service may have acted on it, so retryOn allows no retry";
 
 /// Returns the dead letter of an event that this receiver must not get.
-fn why_unsendable(
-    copy: &PackedEvent,
-    receiver: &Receiver,
-    clock: &dyn Clock,
-) -> Option<ForwardProblem> {
+fn why_unsendable(copy: &Event, receiver: &Receiver, clock: &dyn Clock) -> Option<ForwardProblem> {
     if !matches!(receiver, Receiver::Subscribers) && header(copy, OWED_HEADER).is_some() {
         let message = "the event is owed to subscribers, but the Destination has another receiver: restore spec.subscribers, and run `zen-fabric retry --failed`";
         return Some(problem(DestinationReason::InvalidConfiguration, message));

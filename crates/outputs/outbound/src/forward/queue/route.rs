@@ -14,7 +14,7 @@ use crate::{
     target::RELOAD_EVERY,
 };
 use api::destination::DestinationReason;
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// Shortest wait before an unusable Destination is read again. It is often created a moment after its Ingestor.
 const FIRST_REREAD: Duration = Duration::from_millis(500);

@@ -8,10 +8,10 @@ use super::{QueueTask, route::Route, steps::Queue};
 use crate::forward::{
     EntryOrder, lookup::Lookup, no_receiver::NoReceiverCause, receiver::Receiver,
 };
-use base::{Origin, PackedEvent};
+use base::{Event, Origin};
 use delivery::attempts::AttemptLine;
 use fan_out::{End, Feed, Note, Publisher, RECEIVER_NAME, Rules};
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// What a queue has last read about its Destination.
 #[derive(Default)]
@@ -106,7 +106,7 @@ impl Queue {
         Some(line)
     }
 
-    fn count_shared(&self, copy: &PackedEvent) {
+    fn count_shared(&self, copy: &Event) {
         let metrics = &self.shared.metrics;
         let series = self.link.series(metrics);
         metrics.count_attempt(series, true, Duration::ZERO);

@@ -23,16 +23,13 @@ use api::{
     condition::Reason,
     ingestor::forward_reasons::{EVENTS_DROPPED, SHAPING_WARNING},
 };
-use base::{IngestorUid, Letter, Origin, PackedEvent, Position, quote::expose_after};
+use base::{Event, IngestorUid, Letter, Origin, Position, quote::expose_after};
 use delivery::{
     attempts::AttemptLine,
     schedule::{Attempt, AttemptEnd, Backlog, Queued},
 };
-use journal::{
-    StoredEvent, SubscriptionError,
-    facts::{ForwardProblem, ReplyMode},
-    forward::QueuedCopy,
-};
+use journal::{StoredEvent, SubscriptionError, forward::QueuedCopy};
+use reports::facts::{ForwardProblem, ReplyMode};
 
 /// Result of a step.
 pub(super) enum Step {
@@ -57,7 +54,7 @@ pub(super) enum Step {
 
 #[expect(clippy::large_enum_variant, reason = "nearly every one is a `Copy`")]
 pub(super) enum ReadEvent {
-    Copy(PackedEvent, Permit),
+    Copy(Event, Permit),
     /// The event is damaged, or was dropped or discarded.
     Gone,
     Failed(SubscriptionError),
@@ -86,7 +83,6 @@ pub(super) fn to_letter(problem: &ForwardProblem) -> Letter {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl Backlog for Queue {
     fn is_replay(&self, position: Position) -> bool {
         self.shared
@@ -182,7 +178,7 @@ impl Queue {
             .shared
             .gateway
             .queues
-            .read_stored(&self.link.id, &positions)
+            .read(&self.link.id, &positions)
             .await
         {
             Ok(copies) => {
@@ -208,7 +204,7 @@ impl Queue {
         self: Arc<Self>,
         receiver: Receiver,
         (attempt, number): (Attempt, u32),
-        mut copy: PackedEvent,
+        mut copy: Event,
         mut line: Option<Box<AttemptLine>>,
         (mut request, _ticket, permit): (PacedRequest, Option<Ticket>, Permit),
     ) -> Step {

@@ -15,8 +15,8 @@ use super::{
     services::{NUMBER_HEADER, Services},
 };
 use base::{
-    Event, Letter, LetterId, LogId, Millis, Origin, PayloadDigest, Position, QueueId, RecordId,
-    SpecDigest, tasks::Tasks, testing::disk::SimDisk, time::Clock as _,
+    Event, Letter, LetterId, LogId, Millis, Origin, PackedHeaders, PayloadDigest, Position,
+    QueueId, RecordId, SpecDigest, tasks::Tasks, testing::disk::SimDisk, time::Clock as _,
 };
 use decide::forward::records::{Arrival, EventRecords};
 use journal::{
@@ -179,23 +179,22 @@ impl Fleet {
             accepted_at,
             origin,
             traceparent: None,
-            headers: vec![
-                (NUMBER_HEADER.into(), number.into()),
-                ("key".into(), spec.key.to_string().into()),
-            ],
+            headers: PackedHeaders::new(&[(NUMBER_HEADER, number), ("key", spec.key.to_string())]),
             query: Box::default(),
             body: vec![0; body_bytes].into(),
         };
-        let records =
-            EventRecords::new(base::packed(&event), Arrival::Request(None), &[queue], true);
-        let copy = base::unpacked(&records.group.copies[0]);
+        let records = EventRecords::new(event.clone(), Arrival::Request(None), &[queue], true);
+        let copy = records.group.copies[0].clone();
         let sender = (spec.destination == REPLYING && !is_replay).then(|| {
             let key = (copy.ingestor.clone(), copy.event_id.clone());
             gateway
                 .waiting_senders
                 .register(key, self.ledger.clock.instant() + EXPIRE_AFTER)
         });
-        match gateway.queues.complete(gateway.queues.wal.append(copy)) {
+        match gateway
+            .queues
+            .complete(gateway.queues.wal.append(&copy.into(), None))
+        {
             Ok(Appended::Accepted(record)) => {
                 self.ledger.note_copy(
                     spec,

@@ -28,10 +28,12 @@ use base::{
 use decide::forward::{CompiledQueue, StoredPolicy};
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
-    facts::{ForwardProblem, ReplyMode},
-    pace::Paced,
     port::{Endpoints as _, Log as _},
     wal::{Options, Wal},
+};
+use reports::{
+    facts::{ForwardProblem, ReplyMode},
+    pace::Paced,
 };
 
 /// Small enough for a history to fill the journal.
@@ -136,7 +138,7 @@ impl Gateway {
         let (disk, clock): (_, Arc<dyn Clock>) = (Arc::new(disk), Arc::new(ledger.clock));
         let wal = Wal::open_manual(disk.clone(), journal_options(), clock.clone(), number).unwrap();
         let queues = Arc::new(Queues {
-            real: wal.forward_queues().unwrap(),
+            real: wal.forward_queues(),
             wal,
             ledger: Arc::clone(ledger),
             fails_writes: false.into(),

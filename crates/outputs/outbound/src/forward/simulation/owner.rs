@@ -14,7 +14,7 @@ use delivery::{
     lanes::Arbiter,
     shares::{Dealer, Limit},
 };
-use journal::pace::{Ask, Subject};
+use reports::pace::{Ask, Subject};
 
 const PAUSE: Duration = Duration::from_millis(100);
 

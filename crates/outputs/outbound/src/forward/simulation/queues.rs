@@ -19,8 +19,8 @@ use super::{
     ledger::{Ledger, Outcome},
 };
 use base::{
-    Event, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId, RecordId,
-    letter_kind::LetterKind, locks::FairGuard,
+    IngestorUid, Letter, LetterId, Millis, Position, QueueId, RecordId, letter_kind::LetterKind,
+    locks::FairGuard,
 };
 use journal::{
     LetterSummary, StoredEvent, SubscriptionError, Tally,
@@ -76,19 +76,6 @@ impl Queues {
         self.complete(call)
     }
 
-    async fn read_by<T>(
-        &self,
-        call: BoxFuture<'_, Result<T, SubscriptionError>>,
-        queue: &QueueId,
-        positions: &[Position],
-    ) -> Result<T, SubscriptionError> {
-        let read = self.on_disk(&self.fails_reads, call).await;
-        if read.is_err() && Mistake::UnreadableEventIsDiscarded.is_planted() {
-            self.complete(self.real.discard(queue, positions[0]))?;
-        }
-        read
-    }
-
     fn is_full_of_letters(&self, queue: &QueueId, letter: &Letter) -> bool {
         let mut counts = self.real.letter_counts().into_iter();
         LetterKind::of([letter]).is_in_share()
@@ -113,7 +100,6 @@ impl Queues {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl ForwardQueues for Queues {
     fn tallies(&self) -> Vec<(QueueId, Tally)> {
         self.real.tallies()
@@ -162,27 +148,17 @@ impl ForwardQueues for Queues {
         &'a self,
         queue: &'a QueueId,
         positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<Event>>, SubscriptionError>> {
-        self.read_by(self.real.read(queue, positions), queue, positions)
-            .boxed()
-    }
-
-    fn read_packed<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<PackedEvent>>, SubscriptionError>> {
-        self.read_by(self.real.read_packed(queue, positions), queue, positions)
-            .boxed()
-    }
-
-    fn read_stored<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
-        self.read_by(self.real.read_stored(queue, positions), queue, positions)
-            .boxed()
+        async move {
+            let read = self
+                .on_disk(&self.fails_reads, self.real.read(queue, positions))
+                .await;
+            if read.is_err() && Mistake::UnreadableEventIsDiscarded.is_planted() {
+                self.complete(self.real.discard(queue, positions[0]))?;
+            }
+            read
+        }
+        .boxed()
     }
 
     fn mark_sent<'a>(
@@ -309,11 +285,11 @@ impl ForwardQueues for Queues {
             .boxed()
     }
 
-    fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
+    fn fan_out(&self) -> Arc<dyn FanOutLog> {
         self.real.fan_out()
     }
 
-    fn erasure(&self) -> Option<&dyn ErasableLog> {
+    fn erasure(&self) -> &dyn ErasableLog {
         self.real.erasure()
     }
 

@@ -13,7 +13,7 @@ use crate::forward::{
 };
 use base::{DestinationUid, IngestorUid, QueueId};
 use delivery::lanes::ORDER_BROKEN;
-use journal::facts::{ForwardProblem, ForwardState, LetterReport};
+use reports::facts::{ForwardProblem, ForwardState, LetterReport};
 
 /// Interval at which a queue that has only dead letters looks whether its Destination exists.
 const READ_EVERY: Duration = Duration::from_secs(30);

@@ -18,13 +18,12 @@ use base::{
     time::Clock,
 };
 use decide::forward::CompiledQueue;
-use journal::facts::ForwardProblem;
 use journal::{
     changes::{ChangeSet, Changes, Cursor},
-    facts::ReplyMode,
     port::Log as _,
     wal::{Options, Wal},
 };
+use reports::facts::{ForwardProblem, ReplyMode};
 
 #[derive(Debug, Default)]
 struct Table {
@@ -99,7 +98,7 @@ impl Bench {
         let forwarder = Forwarder {
             watches_destinations: false,
             log: wal.log(),
-            queues: wal.forward_queues().unwrap(),
+            queues: wal.forward_queues(),
             open_writes: Arc::default(),
             ingestors: Arc::<Table>::clone(&table),
             client: Client::new(silent_server, "default"),

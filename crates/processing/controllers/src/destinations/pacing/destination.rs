@@ -17,7 +17,7 @@ use api::{
     ingestor::{Forward, Waiting},
 };
 use base::{DestinationUid, IngestorUid, LogId, Millis, QueueId, pace::Share};
-use journal::pace::{PaceAnswer, Subject};
+use reports::pace::{PaceAnswer, Subject};
 
 /// Default of `waitForGateway`. Kubernetes can take 11 minutes to evict a Pod from a dead node and detach its volume.
 const WAIT_FOR_GATEWAY: Duration = Duration::from_mins(15);

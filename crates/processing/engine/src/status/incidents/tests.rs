@@ -6,7 +6,7 @@ use crate::status::{
     compute_status,
     tests::{ingestor, inputs},
 };
-use journal::facts::ForwardProblem;
+use reports::facts::ForwardProblem;
 
 /// An Ingestor with `failingAfter: 10m`, its gateway's queue, and what people were told.
 struct Shop {

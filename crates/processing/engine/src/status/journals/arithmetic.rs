@@ -5,7 +5,8 @@ use api::{
     IngestorStatus,
     ingestor::{JournalCounts, QueueCounts},
 };
-use journal::{Tally, facts::IngestorState};
+use journal::Tally;
+use reports::facts::IngestorState;
 
 /// Returns the counts in a gateway's report. Queues that never had an event are left out.
 pub(super) fn of_report(tally: &Tally, facts: Option<&IngestorState>) -> JournalCounts {

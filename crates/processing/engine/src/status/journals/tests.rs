@@ -5,7 +5,7 @@ use crate::status::{
     StatusInputs, compute_status, merge_current_facts,
     tests::{ingestor, inputs},
 };
-use journal::facts::{ForwardProblem, ForwardState};
+use reports::facts::{ForwardProblem, ForwardState};
 
 /// A gateway that only forwards, to `billing`.
 #[derive(Clone)]

@@ -54,9 +54,7 @@ pub(super) async fn discard(
         is_complete: true,
         ..wire::Discarded::default()
     };
-    let Some(queues) = events.journal.forward_queues() else {
-        return Ok(Json(answer));
-    };
+    let queues = events.journal.forward_queues();
     // Before the counts, so that no event is discarded that they leave out.
     answer.up_to = request.up_to.unwrap_or_else(|| {
         if request.dead_letters_only {

@@ -62,8 +62,7 @@ impl Events {
         dead_letter: &DeadLetter,
         ignores_when: bool,
     ) -> Result<Event, NotSelected> {
-        let no_queues = || NotSelected::NoAnswer("the journal has no queues".to_owned());
-        let queues = self.journal.forward_queues().ok_or_else(no_queues)?;
+        let queues = self.journal.forward_queues();
         let judge = if ignores_when {
             Judge::Nobody
         } else {

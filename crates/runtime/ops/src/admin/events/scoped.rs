@@ -20,9 +20,7 @@ impl Events {
         query: &ListQuery,
     ) -> Result<wire::Page, ErrorResponse> {
         let (after, limit) = query.parse()?;
-        let Some(queues) = self.journal.forward_queues() else {
-            return Ok(wire::Page::default());
-        };
+        let queues = self.journal.forward_queues();
         let (events, own_scope, mut known) = (self.clone(), scope.clone(), HashMap::new());
         let is_wanted = Box::new(move |id: &IngestorUid| {
             let verdict = known.entry(id.clone());
@@ -39,10 +37,7 @@ impl Events {
         name: wire::LetterName,
     ) -> Result<DeadLetter, ErrorResponse> {
         let missing = || no_such_letter(&name.to_string());
-        let owner = self
-            .journal
-            .forward_queues()
-            .and_then(|it| it.letter_owner(name.0));
+        let owner = self.journal.forward_queues().letter_owner(name.0);
         if !owner.is_some_and(|id| self.is_within(scope, &id)) {
             return Err(missing());
         }

@@ -6,8 +6,8 @@ use super::{
     put_dead_letter_id, read_dead_letter_id,
 };
 use base::{
-    Event, EventWith, Headers, IngestorUid, Key, KeyHash, LetterId, Millis, Origin, PackedEvent,
-    PackedHeaders, PayloadDigest, QueueId, SpecDigest, unpacked,
+    Event, IngestorUid, Key, KeyHash, LetterId, Millis, Origin, PackedHeaders, PayloadDigest,
+    QueueId, SpecDigest,
 };
 
 const HAS_KEY: u8 = 1;
@@ -52,7 +52,7 @@ impl StoredOrigin {
 }
 
 /// Returns an upper bound for the encoded size of `event`, in bytes.
-pub(in crate::wal) fn event_size(event: &EventWith<impl Headers>) -> usize {
+pub(in crate::wal) fn event_size(event: &Event) -> usize {
     event.ingestor.0.len()
         + event.event_id.len()
         + event.traceparent.as_ref().map_or(0, |text| text.len())
@@ -63,7 +63,7 @@ pub(in crate::wal) fn event_size(event: &EventWith<impl Headers>) -> usize {
         + 160
 }
 
-pub(in crate::wal) fn encode_event(event: &PackedEvent, body: &StoredBody) -> Vec<u8> {
+pub(in crate::wal) fn encode_event(event: &Event, body: &StoredBody) -> Vec<u8> {
     let mut payload = Vec::with_capacity(event_size(event) - body.saved_bytes as usize);
     put_event_head(&mut payload, event, body);
     payload.extend_from_slice(&body.bytes);
@@ -71,11 +71,7 @@ pub(in crate::wal) fn encode_event(event: &PackedEvent, body: &StoredBody) -> Ve
 }
 
 /// Encodes an event up to its body. The bytes of `body` must follow.
-pub(in crate::wal) fn put_event_head(
-    out: &mut Vec<u8>,
-    event: &EventWith<impl Headers>,
-    body: &StoredBody,
-) {
+pub(in crate::wal) fn put_event_head(out: &mut Vec<u8>, event: &Event, body: &StoredBody) {
     put_prefixed(out, event.ingestor.0.as_bytes());
     out.extend_from_slice(&event.spec.0);
     out.extend_from_slice(&event.payload.0);
@@ -197,13 +193,9 @@ impl<'a> EventParts<'a> {
     }
 
     /// `keep` turns the headers and a plain body into bytes of their own, or into slices of the payload.
-    fn into_event(
-        self,
-        ingestor: IngestorUid,
-        keep: impl Fn(&[u8]) -> Bytes,
-    ) -> Option<PackedEvent> {
+    fn into_event(self, ingestor: IngestorUid, keep: impl Fn(&[u8]) -> Bytes) -> Option<Event> {
         let head = self.head;
-        Some(PackedEvent {
+        Some(Event {
             ingestor,
             spec: head.spec_digest,
             event_id: head.event_id.into(),
@@ -233,22 +225,20 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
     let parts = EventParts::parse(payload)?;
     let ingestor = IngestorUid(parts.head.ingestor.into());
     // Copied, so that one record doesn't keep its whole batch in memory.
-    Some(unpacked(
-        &parts.into_event(ingestor, Bytes::copy_from_slice)?,
-    ))
+    parts.into_event(ingestor, Bytes::copy_from_slice)
 }
 
 /// An event that was read from a queue, with the payload of its entry.
 #[derive(Clone, Debug)]
 pub struct StoredEvent {
     /// Its body is always plain.
-    pub event: PackedEvent,
+    pub event: Event,
     pub(in crate::wal) payload: Bytes,
 }
 
 impl StoredEvent {
     #[must_use]
-    pub fn encode(event: PackedEvent) -> Self {
+    pub fn encode(event: Event) -> Self {
         let payload = encode_event(&event, &StoredBody::plain(&event.body)).into();
         Self { event, payload }
     }

@@ -17,7 +17,7 @@ use crate::{
         index::to_u64,
     },
 };
-use base::{PackedEvent, Position, planted};
+use base::{Event, Position, planted};
 
 /// Names can be larger than their events. Beyond so many shares they could leave teams no room to catch up.
 const MAX_SHARES: u64 = 2;
@@ -40,7 +40,7 @@ impl Engine {
     pub(in crate::wal) async fn amend(
         &self,
         position: Position,
-        event: &PackedEvent,
+        event: &Event,
     ) -> Result<(), AppendError> {
         let size = entry::event_size(event);
         let _large_turn = if is_large(size) {
@@ -65,7 +65,7 @@ impl Engine {
     fn stage_amendment(
         &self,
         position: u64,
-        event: &PackedEvent,
+        event: &Event,
         (payload, saved_bytes): (&[u8], u32),
     ) -> Result<Staging, AppendError> {
         let state = &mut *self.state();

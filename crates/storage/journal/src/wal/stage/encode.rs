@@ -12,8 +12,7 @@ use crate::{
     },
 };
 use base::{
-    EventWith, Group, Headers, IngestorUid, Letter, Millis, Origin, PackedEvent, SpecDigest,
-    letter_kind::LetterKind,
+    Event, Group, IngestorUid, Letter, Millis, Origin, SpecDigest, letter_kind::LetterKind,
 };
 
 /// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
@@ -81,7 +80,7 @@ impl From<EncodedEvent> for EncodedGroup {
 impl EncodedEvent {
     /// With `may_replay_again`, the event may replay a dead letter that was replayed before.
     pub(in crate::wal) fn new(
-        event: &EventWith<impl Headers>,
+        event: &Event,
         body: StoredBody,
         may_replay_again: bool,
         max_bytes: usize,
@@ -134,7 +133,7 @@ impl EncodedEvent {
     }
 }
 
-fn is_of_queue(event: &EventWith<impl Headers>) -> bool {
+fn is_of_queue(event: &Event) -> bool {
     event.ingestor.0.contains('/')
 }
 
@@ -146,12 +145,12 @@ impl Drop for EncodedEvent {
 
 impl Engine {
     /// An Ingestor's own record stays plain, as cores fetch it.
-    fn compresses_body_of(&self, event: &EventWith<impl Headers>) -> bool {
+    fn compresses_body_of(&self, event: &Event) -> bool {
         self.compresses_bodies && is_of_queue(event)
     }
 
     /// Returns an event's body as this journal stores it.
-    pub(in crate::wal) fn stored_body(&self, event: &EventWith<impl Headers>) -> StoredBody {
+    pub(in crate::wal) fn stored_body(&self, event: &Event) -> StoredBody {
         if self.compresses_body_of(event) {
             StoredBody::smallest(&event.body)
         } else {
@@ -166,13 +165,13 @@ impl Engine {
         compressed: Option<&CompressedBody>,
     ) -> Result<EncodedGroup, AppendError> {
         let (may_replay_again, max_bytes) = (true, self.options.record_bytes);
-        let stored_body = |event: &PackedEvent| {
+        let stored_body = |event: &Event| {
             let usable = compressed.filter(|_| self.compresses_body_of(event));
             let ready = usable.and_then(|it| it.stored_for(&event.body));
             ready.unwrap_or_else(|| self.stored_body(event))
         };
         let mut previous = None;
-        let mut encode = |event: &PackedEvent| {
+        let mut encode = |event: &Event| {
             let identity = (event.body.as_ptr_range(), is_of_queue(event));
             previous.take_if(|(earlier, _)| *earlier != identity);
             let (_, body) = previous.get_or_insert_with(|| (identity, stored_body(event)));

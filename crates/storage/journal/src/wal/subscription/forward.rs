@@ -30,10 +30,7 @@ use crate::{
         stage::deferral::Urgency,
     },
 };
-use base::{
-    Event, Holder, IngestorUid, Letter, LetterId, Millis, PackedEvent, Position, QueueId,
-    locks::FairGuard, unpacked,
-};
+use base::{Holder, IngestorUid, Letter, LetterId, Millis, Position, QueueId, locks::FairGuard};
 
 /// Number of events that are discarded with one entry, which then has 400 KiB. The sender marks as many at once.
 const DISCARD_BATCH: usize = 16_384;
@@ -73,13 +70,11 @@ fn outcome(position: Position, end: OutcomeKind, letters: Vec<Letter>) -> EventO
 }
 
 impl WalForwardQueues {
-    /// Reads events, and returns each in the form that `convert` gives it.
-    async fn read_events<E: Clone>(
+    async fn read_events(
         &self,
         queue: &QueueId,
         positions: &[Position],
-        convert: fn(StoredEvent) -> E,
-    ) -> Result<Vec<Option<E>>, SubscriptionError> {
+    ) -> Result<Vec<Option<StoredEvent>>, SubscriptionError> {
         let engine = &self.subscription.engine;
         let (queue_id, sources) = {
             let state = engine.state();
@@ -107,7 +102,7 @@ impl WalForwardQueues {
             if event.is_none() && !engine.confirm_damaged(queue_id, position.0) {
                 return Err(SubscriptionError::Disk(FLAKY_READ.to_owned()));
             }
-            events.push(event.map(convert));
+            events.push(event);
         }
         Ok(events)
     }
@@ -194,7 +189,6 @@ impl WalForwardQueues {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl ForwardQueues for WalForwardQueues {
     fn tallies(&self) -> Vec<(QueueId, Tally)> {
         let state = self.subscription.engine.state();
@@ -247,25 +241,8 @@ impl ForwardQueues for WalForwardQueues {
         &'a self,
         queue: &'a QueueId,
         positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<Event>>, SubscriptionError>> {
-        self.read_events(queue, positions, |it| unpacked(&it.event))
-            .boxed()
-    }
-
-    fn read_packed<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<PackedEvent>>, SubscriptionError>> {
-        self.read_events(queue, positions, |it| it.event).boxed()
-    }
-
-    fn read_stored<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
-        self.read_events(queue, positions, |it| it).boxed()
+        self.read_events(queue, positions).boxed()
     }
 
     fn mark_sent<'a>(
@@ -301,12 +278,12 @@ impl ForwardQueues for WalForwardQueues {
             .boxed()
     }
 
-    fn fan_out(&self) -> Option<Arc<dyn FanOutLog>> {
-        Some(Arc::new(WalFanOut(Arc::clone(&self.subscription.engine))))
+    fn fan_out(&self) -> Arc<dyn FanOutLog> {
+        Arc::new(WalFanOut(Arc::clone(&self.subscription.engine)))
     }
 
-    fn erasure(&self) -> Option<&dyn ErasableLog> {
-        Some(self)
+    fn erasure(&self) -> &dyn ErasableLog {
+        self
     }
 
     fn is_awaited(&self, position: Position) -> bool {

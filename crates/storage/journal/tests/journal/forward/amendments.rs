@@ -3,6 +3,7 @@
 use futures::future::{join, join_all};
 
 use super::*;
+use zen_fabric_journal::port::{Endpoints as _, Letters as _};
 
 const EVENTS: u64 = 12;
 
@@ -32,14 +33,13 @@ async fn amend(
     names: &str,
 ) -> Result<(), AppendError> {
     let ([mut event, _], _) = group(number, 1_000);
-    event.headers.push(("names".into(), names.into()));
-    let log = journal.queues.fan_out().unwrap();
-    log.amend(position, base::packed(&event)).await
+    event.headers = event.headers.with([("names", names)]);
+    let log = journal.queues.fan_out();
+    log.amend(position, event).await
 }
 
 fn names_in(event: &Event) -> String {
-    let header = event.headers.iter().find(|(name, _)| &**name == "names");
-    header.map(|(_, it)| it.to_string()).unwrap_or_default()
+    event.headers.value("names").unwrap_or_default().to_owned()
 }
 
 fn all_names(journal: &Stepped) -> Vec<String> {
@@ -47,7 +47,11 @@ fn all_names(journal: &Stepped) -> Vec<String> {
     let events = journal
         .drive(journal.queues.read(&queue(), &positions))
         .unwrap();
-    events.iter().flatten().map(names_in).collect()
+    events
+        .iter()
+        .flatten()
+        .map(|it| names_in(&it.event))
+        .collect()
 }
 
 #[test]
@@ -106,7 +110,6 @@ fn an_amendment_brings_no_erased_event_back() {
             let erasing = journal
                 .queues
                 .erasure()
-                .unwrap()
                 .discard_copies(&queue(), &positions[..1]);
             let mut both = [
                 amend(&journal, 0, positions[0], "a")

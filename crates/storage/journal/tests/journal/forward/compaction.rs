@@ -7,7 +7,8 @@ use base::{
     testing::disk::{Faults, SimDisk},
 };
 use zen_fabric_journal::{
-    Appended, Journal as _,
+    Appended,
+    port::{Endpoints as _, Log as _},
     testing::{events::accepted, storage::power_fails_after},
     wal::Options,
 };

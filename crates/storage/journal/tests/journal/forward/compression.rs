@@ -1,9 +1,14 @@
 //! Tests journals whose disk asks for compressed bodies.
 
 use bytes::Bytes;
-use zen_fabric_journal::{CompressedBody, StoredEvent, wal::history::Codec};
+use zen_fabric_journal::{
+    CompressedBody, StoredEvent,
+    port::{Endpoints as _, Letters as _, Log as _},
+    wal::history::Codec,
+};
 
-use super::*;
+use super::{append_group, *};
+use base::Group;
 
 const PLAIN_BYTES: usize = 100_000;
 
@@ -25,7 +30,7 @@ fn reopened(disk: &SimDisk, compresses: bool) -> (SimDisk, Stepped) {
 
 fn bodies(journal: &Stepped) -> Vec<Option<Bytes>> {
     let positions = journal.positions(&queue());
-    let read = journal.drive(journal.queues.read_stored(&queue(), &positions));
+    let read = journal.drive(journal.queues.read(&queue(), &positions));
     let events = read.unwrap().into_iter();
     events.map(|it| Some(it?.event.body)).collect()
 }
@@ -79,7 +84,7 @@ fn a_body_that_is_itself_compressed_comes_back_unchanged() {
     for (number, body) in (0..).zip(&sent) {
         let ([mut copy, _], own) = group(number, 0);
         copy.body = body.clone();
-        accepted(journal.drive(Arc::clone(&journal.wal).append_group(&[copy], &own)));
+        accepted(journal.drive(append_group(&journal.wal, &[copy], &own)));
     }
     assert_eq!(bodies(&journal), sent.map(Some));
 }
@@ -89,7 +94,7 @@ fn copies_with_different_bodies_each_keep_their_own() {
     let journal = Stepped::open(&compressing(), options());
     let copies = [3_000, 3_000, 4_000].map(|bytes| group(1, bytes).0[0].clone());
     let (last, others) = copies.split_last().unwrap();
-    accepted(journal.drive(Arc::clone(&journal.wal).append_group(others, last)));
+    accepted(journal.drive(append_group(&journal.wal, others, last)));
     assert_eq!(bodies(&journal), [3_000, 3_000, 4_000].map(plain));
     assert!(stored_bytes(&journal, &queue()) < 1_000);
 }
@@ -111,14 +116,13 @@ fn unusually_compressed() -> CompressedBody {
 
 /// Appends an event whose own record and copies have `body`.
 fn append_beside(journal: &Stepped, body: &Bytes, compressed: &CompressedBody) {
-    let with_body = |event: &Event| base::PackedEvent {
+    let with_body = |event: &Event| Event {
         body: body.clone(),
-        ..base::packed(event)
+        ..event.clone()
     };
     let (copies, own) = group(1, 0);
-    let group = base::Group::new(copies.iter().map(with_body).collect(), with_body(&own));
-    let appender = journal.wal.appender().unwrap();
-    accepted(journal.drive(appender.append_compressed(&group, compressed)));
+    let group = Group::new(copies.iter().map(with_body).collect(), with_body(&own));
+    accepted(journal.drive(journal.wal.append(&group, Some(compressed))));
 }
 
 #[test]
@@ -127,8 +131,7 @@ fn a_body_that_comes_compressed_is_stored_as_it_is_if_the_journal_compresses() {
     for (compresses, expected_blocks) in [(true, 2), (false, 0)] {
         let disk = SimDisk::new(1).with_compressed_bodies(compresses);
         let journal = Stepped::open(&disk, options());
-        let appender = journal.wal.appender().unwrap();
-        assert_eq!(appender.compresses_bodies(), compresses);
+        assert_eq!(journal.wal.compresses_bodies(), compresses);
         append_beside(&journal, compressed.plain(), &compressed);
 
         let files = disk.files().into_iter();
@@ -172,14 +175,9 @@ fn an_amendment_is_stored_as_the_disk_asks_and_keeps_its_plain_size() {
         accepted(Stepped::open(&disk, options()).append(1, PLAIN_BYTES));
         let (disk, journal) = reopened(&disk, after);
         let ([mut copy, _], _) = group(1, PLAIN_BYTES);
-        copy.headers.push(("names".into(), "team".into()));
-        let (log, position) = (
-            journal.queues.fan_out().unwrap(),
-            journal.positions(&queue())[0],
-        );
-        journal
-            .drive(log.amend(position, base::packed(&copy)))
-            .unwrap();
+        copy.headers = copy.headers.with([("names", "team")]);
+        let (log, position) = (journal.queues.fan_out(), journal.positions(&queue())[0]);
+        journal.drive(log.amend(position, copy.clone())).unwrap();
         for journal in [journal, reopened(&disk, after).1] {
             assert_eq!(stored_bytes(&journal, &queue()) < PLAIN_BYTES, after);
             assert!(size_for_readers(&journal).abs_diff(PLAIN_BYTES) < 2_000);
@@ -213,9 +211,9 @@ fn the_history_gets_the_compressed_entry_and_reads_the_plain_body() {
     let journal = Stepped::open(&compressing(), options());
     accepted(journal.append(1, PLAIN_BYTES));
     let position = journal.positions(&queue())[0];
-    let read = journal.drive(journal.queues.read_stored(&queue(), &[position]));
+    let read = journal.drive(journal.queues.read(&queue(), &[position]));
     let codec = Codec::new(42);
-    let file = codec.encode_stored(&[(position, read.unwrap().remove(0).unwrap())]);
+    let file = codec.encode(&[(position, read.unwrap().remove(0).unwrap())]);
     assert!(file.len() < PLAIN_BYTES / 100);
     let event = codec.decode(&file)[0].event();
     assert_eq!(event.map(|it| it.body), plain(PLAIN_BYTES));
@@ -234,12 +232,12 @@ fn a_body_that_cannot_be_decompressed_counts_as_damage_and_holds_up_no_other() {
 
 #[test]
 fn an_erasure_drops_an_entry_of_the_history_that_cannot_be_decoded() {
-    let entry = |number| StoredEvent::encode(base::packed(&group(number, 10).1));
+    let entry = |number| StoredEvent::encode(group(number, 10).1);
     let mut faulty = entry(1);
     faulty.set_payload("ann@example.com".into());
     let codec = Codec::new(42);
-    let file = codec.encode_stored(&[(Position(1), faulty), (Position(2), entry(2))]);
-    let expected = codec.encode_stored(&[(Position(2), entry(2))]);
+    let file = codec.encode(&[(Position(1), faulty), (Position(2), entry(2))]);
+    let expected = codec.encode(&[(Position(2), entry(2))]);
     assert_eq!(codec.erase(&file, |_, _| false), expected);
 }
 

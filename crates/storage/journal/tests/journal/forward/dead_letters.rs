@@ -10,7 +10,9 @@ use base::{
 };
 use serde_json::json;
 use zen_fabric_journal::{
-    EventOutcome, ItemCounts, OutcomeKind, Subscription, forward::LetterCounts,
+    EventOutcome, ItemCounts, OutcomeKind, Subscription,
+    forward::LetterCounts,
+    port::{Endpoints as _, Letters as _, Log as _},
 };
 
 use super::*;
@@ -61,7 +63,7 @@ impl Teams {
         )
         .unwrap();
         let journal = Stepped {
-            queues: wal.forward_queues().unwrap(),
+            queues: wal.forward_queues(),
             wal,
         };
         let core = journal.drive(subscribe_all(&*journal.wal));
@@ -94,7 +96,7 @@ impl Teams {
             .drive(wal.put_spec(queue, spec_of(queue)))
             .unwrap();
         let event = event(queue, spec, vec![b'x'; BODY_BYTES]);
-        accepted(self.journal.drive(wal.append(event))).position
+        accepted(self.journal.drive(wal.append(&event.into(), None))).position
     }
 
     fn fail(&self, queue: &str, count: usize) -> usize {

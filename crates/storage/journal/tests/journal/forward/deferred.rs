@@ -4,7 +4,11 @@ use std::{sync::Arc, time::Duration};
 
 use base::{Letter, testing::disk::SimDisk};
 use futures::{FutureExt as _, future::BoxFuture};
-use zen_fabric_journal::{Journal as _, SubscriptionError, testing::events::accepted};
+use zen_fabric_journal::{
+    SubscriptionError,
+    port::{Endpoints as _, Log as _},
+    testing::events::accepted,
+};
 
 use super::{Stepped, ids, options};
 

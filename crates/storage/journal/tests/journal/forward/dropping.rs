@@ -6,6 +6,7 @@ use base::{testing::clock::ManualClock, time::Clock as _};
 use serde_json::json;
 
 use super::*;
+use zen_fabric_journal::port::{Endpoints as _, Log as _};
 
 const BODY_BYTES: usize = 4_000;
 
@@ -22,7 +23,7 @@ impl Dropping {
         let wal = Wal::open_manual(disk, options(), Arc::new(clock.clone()), 7).unwrap();
         Self {
             journal: Stepped {
-                queues: wal.forward_queues().unwrap(),
+                queues: wal.forward_queues(),
                 wal,
             },
             clock,
@@ -41,7 +42,9 @@ impl Dropping {
             .unwrap();
         let mut event = event(&id, spec, vec![0; BODY_BYTES]);
         event.accepted_at = self.clock.now();
-        journal.drive(journal.wal.append(event)).is_ok()
+        journal
+            .drive(journal.wal.append(&event.into(), None))
+            .is_ok()
     }
 
     /// Lets a second pass, in which a gateway drops what it must.

@@ -8,7 +8,8 @@ use base::{
 };
 use futures::FutureExt as _;
 use zen_fabric_journal::{
-    AppendError, Appended, Journal as _,
+    AppendError, Appended,
+    port::{Letters as _, Log as _},
     testing::{
         events::{accepted, subscribe_all},
         storage::power_fails_after,
@@ -16,7 +17,7 @@ use zen_fabric_journal::{
     wal::{Options, PurgeLimit},
 };
 
-use super::{Stepped, group, ids, options};
+use super::{Stepped, append_filtered_group, group, ids, options};
 
 const ADDRESS: &str = "ann@example.com";
 
@@ -47,7 +48,7 @@ fn filled(disk: &SimDisk) -> Stepped {
                 event.body = ADDRESS.into();
             }
         }
-        accepted(journal.drive(journal.wal.clone().append_filtered_group(&copies, &own)));
+        accepted(journal.drive(append_filtered_group(&journal.wal, &copies, &own)));
     }
     for (number, position) in (0..).zip(journal.positions(&billing)) {
         if FAILED.contains(&number) {
@@ -74,12 +75,13 @@ fn letter_ids(journal: &Stepped) -> Vec<String> {
 
 /// Does what the routes `erase` and `purge` do. `None`: the disk has failed.
 fn erase_and_purge(journal: &Stepped) -> Option<()> {
-    let log = journal.queues.erasure().unwrap();
+    let log = journal.queues.erasure();
     for queue in &ids()[1..] {
         let positions = journal.positions(queue);
         let copies = journal.drive(journal.queues.read(queue, &positions)).ok()?;
         let all = positions.into_iter().zip(copies);
-        let chosen = all.filter(|(_, it)| it.as_ref().is_some_and(|it| is_of_ann(&it.event_id)));
+        let chosen =
+            all.filter(|(_, it)| it.as_ref().is_some_and(|it| is_of_ann(&it.event.event_id)));
         let chosen: Vec<Position> = chosen.map(|(position, _)| position).collect();
         journal.drive(log.discard_copies(queue, &chosen)).ok()?;
     }
@@ -162,7 +164,7 @@ fn a_replay_waits_for_an_erasure_and_then_brings_nothing_back() {
     let id = journal.drive(journal.wal.letters(None, 1))[0].id;
     let letter = journal.drive(journal.wal.letter(id)).unwrap();
     let origin = Origin::Replay { letter: id };
-    let log = journal.queues.erasure().unwrap();
+    let log = journal.queues.erasure();
 
     // These specs name no namespace.
     let alone = journal.drive(log.lock(""));

@@ -9,7 +9,9 @@ use base::{
 };
 use futures::FutureExt as _;
 use zen_fabric_journal::{
-    Appended, Journal, OutcomeKind, subscriber,
+    Appended, OutcomeKind,
+    port::{Endpoints as _, Log as _},
+    subscriber,
     testing::{
         events::{accepted, assert_tally_adds_up, fetch_all, subscribe_all},
         storage::power_fails_after,

@@ -13,8 +13,9 @@ use base::{
     },
 };
 use zen_fabric_journal::{
-    AppendError, Appended, Journal,
+    AppendError, Appended,
     mistakes::Mistake::*,
+    port::Log as _,
     testing::{
         events::{NOW, accepted, delivery_key, event},
         storage::{clock, power_fails_after},
@@ -22,7 +23,7 @@ use zen_fabric_journal::{
     wal::{Options, PurgeLimit, Wal},
 };
 
-use super::{Stepped, assert_holds, ids, options};
+use super::{Stepped, append_filtered_group, assert_holds, ids, options};
 
 const SHORT_WINDOW: Duration = Duration::from_mins(1);
 
@@ -65,7 +66,7 @@ impl Machine {
             7,
         )
         .unwrap();
-        let queues = wal.forward_queues().unwrap();
+        let queues = wal.forward_queues();
         let journal = Stepped { wal, queues };
         for uid in [0, 9].map(|it| numbered(it).ingestor) {
             journal
@@ -89,7 +90,7 @@ impl Machine {
 
     fn append_finished(&self, event: &Event) -> Result<Appended, AppendError> {
         self.journal
-            .drive(Arc::clone(&self.journal.wal).append_filtered_group(&[], event))
+            .drive(append_filtered_group(&self.journal.wal, &[], event))
     }
 
     fn file(&self, numbers: Range<u64>) {
@@ -174,7 +175,7 @@ fn a_waiting_event_keeps_its_id_with_it() {
         accepted(
             machine
                 .journal
-                .drive(machine.journal.wal.append(numbered(0))),
+                .drive(machine.journal.wal.append(&numbered(0).into(), None)),
         );
         machine.file(1..9);
         let is_filed = machine.id_files().contains(&machine.files_with(0)[0]);

@@ -19,7 +19,8 @@ use crate::{
     },
 };
 use base::{
-    Event, IngestorUid, LetterId, Millis, Origin, PayloadDigest, Position, QueueId, SpecDigest,
+    Event, IngestorUid, LetterId, Millis, Origin, PackedHeaders, PayloadDigest, Position, QueueId,
+    SpecDigest,
 };
 
 /// Stages an entry like compaction's copy, so that every release's recovery takes it in place of the old one.
@@ -44,7 +45,7 @@ fn stage_empty_letters(
         accepted_at: letters.failed_at,
         origin: letters.replay_of.map_or(Origin::Request, replay_of),
         traceparent: None,
-        headers: Vec::new(),
+        headers: PackedHeaders::default(),
         query: "".into(),
         body: bytes::Bytes::new(),
     };

@@ -4,7 +4,10 @@ use base::{
     Group, Origin,
     letter_kind::{EXPIRED, SUBSCRIBERS_WHEN_FAILED, WEEK, WHEN_FAILED, WHEN_INVALID},
 };
-use zen_fabric_journal::AppendError;
+use zen_fabric_journal::{
+    AppendError,
+    port::{Endpoints as _, Letters as _, Log as _},
+};
 
 use super::*;
 
@@ -48,7 +51,7 @@ impl Teams {
             .journal
             .drive(wal.put_spec(&queue, spec_of(&queue)))
             .unwrap();
-        let copy = base::packed(&event(&queue, spec, vec![b'x'; BODY_BYTES]));
+        let copy = event(&queue, spec, vec![b'x'; BODY_BYTES]);
         let mut group = Group::new(Vec::new(), copy);
         group.withheld.extend(reason.map(|reason| {
             let letter = Letter {
@@ -58,7 +61,7 @@ impl Teams {
             };
             (queue, letter)
         }));
-        let appended = self.journal.drive(wal.appender().unwrap().append(&group))?;
+        let appended = self.journal.drive(wal.append(&group, None))?;
         Ok(accepted(Ok(appended)).position)
     }
 

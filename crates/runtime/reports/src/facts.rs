@@ -4,11 +4,11 @@
 
 use std::{borrow::Cow, fmt, time::Duration};
 
-use super::changes::{ChangeSet, Cursor};
 use base::{
     IngestorUid, Millis,
     failing_events::{BreakingEvent, FailingEvents},
 };
+use journal::changes::{ChangeSet, Cursor};
 
 /// State of the Secrets to which an Ingestor refers: usable, or why not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -360,15 +360,11 @@ pub trait FactSource: Send + Sync + fmt::Debug + 'static {
     fn all(&self) -> Vec<(IngestorUid, IngestorState)>;
 
     /// Returns why an Ingestor that the gateway doesn't know may exist all the same. `None`: it has read them all.
-    fn why_incomplete(&self) -> Option<&'static str> {
-        None
-    }
+    fn why_incomplete(&self) -> Option<&'static str>;
 
     /// Returns the next cursor, and the Ingestors whose state has changed since `cursor`. `None` instead of a state:
-    /// the gateway doesn't know the Ingestor any more. The default tracks nothing: every state may have changed.
-    fn since(&self, _cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>) {
-        (Cursor::default(), ChangeSet::All)
-    }
+    /// the gateway doesn't know the Ingestor any more.
+    fn since(&self, cursor: Cursor) -> (Cursor, ChangeSet<(IngestorUid, Option<IngestorState>)>);
 
     /// Returns a counter that rises whenever the state of an Ingestor changes, so that a reader can wait for it.
     fn changes(&self) -> tokio::sync::watch::Receiver<u64>;

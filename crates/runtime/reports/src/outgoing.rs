@@ -5,8 +5,7 @@ use std::{fmt, time::Duration};
 use base::{DestinationUid, Epoch, Holder};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-
-use crate::Fenced;
+use journal::Fenced;
 
 /// Request of a core to send Observations to a Destination. The gateway reads the Destination's address by itself.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,13 +1,11 @@
 //! Adds up the event counts and the facts of an Ingestor over all gateways, for its status. Does no I/O.
 
 use base::pace::{PACED, RATE_LIMITED, is_pacing_reason};
+use journal::Tally;
 
-use crate::{
-    Tally,
-    facts::{
-        ForwardProblem, ForwardState, HistoryState, IngestorState, JournalUsage, RefusedRequests,
-        RepeatCounts, SecretState, SubscriptionReport,
-    },
+use crate::facts::{
+    ForwardProblem, ForwardState, HistoryState, IngestorState, JournalUsage, RefusedRequests,
+    RepeatCounts, SecretState, SubscriptionReport,
 };
 
 /// Adds the counts of an Ingestor's events in one journal to the sum of the others.
@@ -254,11 +252,11 @@ const fn secret_severity(secret: &SecretState) -> u8 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ItemTally;
     use base::{
         Millis,
         failing_events::{self, BreakingEvent, FailingEvents},
     };
+    use journal::ItemTally;
 
     const NOTICE: &str = "the event e1 keeps breaking connections, and may crash the service. `zen-fabric cancel -n shop --destination billing e1` gives it up: ";
 
