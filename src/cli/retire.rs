@@ -5,6 +5,7 @@ use std::{path::PathBuf, time::Duration};
 use http::StatusCode;
 
 use crate::roles;
+use admin::{gateway::Status, retire::Retirement};
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams};
 use config::Config;
@@ -12,7 +13,6 @@ use operate::{
     process::{self, Client},
     replicas,
 };
-use ops::admin::{gateway::Status, retire::Retirement};
 
 /// Interval at which the gateway is asked how many events are left in its journal.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

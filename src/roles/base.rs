@@ -7,6 +7,7 @@ use prometheus::Registry;
 use tracing::warn;
 
 use super::error::{Error, write_failed};
+use admin::token::Token;
 use base::{
     backoff::doubled,
     disk::make_dir,
@@ -15,7 +16,7 @@ use base::{
 };
 use config::Config;
 use ops::{
-    admin::{self, Admin, DeferredRouter, token::Token},
+    admin_port::{self, Admin, DeferredRouter},
     clock::FleetClock,
     metrics,
     ready::Readiness,
@@ -65,12 +66,12 @@ impl ProcessContext {
         } else {
             registry.clone()
         };
-        let probes = admin::probes(admin::Probes {
+        let probes = admin_port::probes(admin_port::Probes {
             readiness: readiness.clone(),
             registry: exported,
         });
         let deferred = DeferredRouter::default();
-        let openapi = admin::openapi_route(format!("{:#}\n", manifests::openapi::document()));
+        let openapi = admin_port::openapi_route(format!("{:#}\n", manifests::openapi::document()));
         let public = probes.merge(openapi);
         server.serve(public.merge(deferred.routes()), &tasks);
         let fleet_clock = Arc::new(FleetClock::new(Arc::new(SystemClock)));

@@ -27,11 +27,11 @@ use super::{
     process, regions,
     stored::{self, MountedStore, Neighbours},
 };
+use admin::token::Token;
 use base::tasks::Tasks;
 use config::{Bytes, Config, LoadedConfig};
 use lifecycle::PreparedStore;
 use ops::{
-    admin::token::Token,
     printer::Printer,
     shutdown::{Budget, Draining},
 };
@@ -164,7 +164,7 @@ async fn start(
     let routes = stored::admin_routes(stored.as_deref(), &ingress, &tokens, config);
     let reporter = StatusReporter::new(config, &ingress, stored.clone(), &base);
     let routes = routes
-        .merge(ops::admin::gateway::open(Arc::new(reporter)))
+        .merge(admin::gateway::open(Arc::new(reporter)))
         .merge(region_routes)
         .merge(cores.routes(tokens.admin));
     base.routes.attach(routes);

@@ -10,7 +10,7 @@ use super::dev::{sample, trial};
 use config::Bytes;
 use engine::start as engine;
 use journal::wal;
-use ops::{admin, kube::client, shutdown::Aborted, telemetry};
+use ops::{admin_port, kube::client, shutdown::Aborted, telemetry};
 
 /// Reason why the process could not start, or did not stop as asked.
 #[derive(Debug, thiserror::Error)]
@@ -57,7 +57,7 @@ pub enum Error {
     #[error(transparent)]
     Engine(#[from] engine::Error),
     #[error(transparent)]
-    Admin(#[from] admin::BindError),
+    Admin(#[from] admin_port::BindError),
     #[error(transparent)]
     Token(#[from] admin::token::FileError),
     #[error("cannot register metrics")]

@@ -16,10 +16,10 @@ use super::{
     stored::{self, MountedStore, Neighbours},
     teams,
 };
+use admin::{retire::Retiring as _, token::Token};
 use config::{Config, LoadedConfig};
 use lifecycle::PreparedStore;
 use ops::{
-    admin::{self, retire::Retiring as _, token::Token},
     kube::client,
     printer::Printer,
     shutdown::{Budget, Draining},

@@ -3,12 +3,10 @@
 use std::sync::Arc;
 
 use super::{base::ProcessContext, ingress::Ingress, stored::MountedStore};
+use admin::gateway::{Gateway, Status};
 use config::Config;
 use journal::{port::Log as _, wal::Wal};
-use ops::{
-    admin::gateway::{Gateway, Status},
-    ready::Readiness,
-};
+use ops::ready::Readiness;
 
 #[derive(Debug)]
 pub(super) struct StatusReporter {

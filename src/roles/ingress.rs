@@ -11,12 +11,13 @@ use super::{
     left_store, listen,
     map::{self, BucketOwners, MapWatch},
 };
+use admin::token::Token;
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
 use config::{Bytes, Config};
 use gateway::{Gateway, Surroundings, final_marks::FinalMarks, journals::JournalChoice};
 use journal::{port::Log as _, wal::Wal};
 use lifecycle::{Environment, OpenError, ServedJournal, ThreadOpener};
-use ops::{admin::token::Token, shutdown::Draining};
+use ops::shutdown::Draining;
 use remote::server::{
     Served,
     journals::{Check, Journals},

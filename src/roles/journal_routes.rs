@@ -8,10 +8,11 @@ use super::{
     ingress::{AdminTokens, Ingress},
     map::BucketOwners,
 };
+use admin::{journals::StoreSource, token};
 use base::time::Clock;
 use journal::wal::Wal;
 use lifecycle::ServedJournal;
-use ops::admin::{self, journals::StoreSource, token};
+use ops::admin_port::loopback;
 use remote::server::Served;
 use reports::Local;
 
@@ -111,7 +112,7 @@ impl JournalRoutes {
             clock: Arc::clone(&ingress.clock),
         };
         let auth_layer = middleware::from_fn_with_state(page_token.clone(), token::guard);
-        let files = page::static_files().layer(middleware::from_fn(token::require_loopback));
+        let files = page::static_files().layer(middleware::from_fn(loopback::require_loopback));
         let team_routes = self.team_server.admin_routes(
             token.clone(),
             page_token.clone(),
@@ -120,7 +121,7 @@ impl JournalRoutes {
         let token = token.or(&page_token);
         let history = self.journal.handle.history();
         let history = history.map(|history| history::routes(history, token.clone()));
-        admin::events::routes(self.journal.dead_letters(), token)
+        history::dead_letters::routes(self.journal.dead_letters(), token)
             .merge(history.unwrap_or_default())
             .merge(team_routes)
             .merge(page_routes.merge(viewer.routes()).layer(auth_layer))

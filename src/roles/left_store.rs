@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use tracing::warn;
 
 use super::volume_notes;
+use admin::journals::StoreStatus;
 use config::{Config, StoreMode};
-use ops::{admin::journals::StoreStatus, metrics::Registrar};
+use ops::metrics::Registrar;
 
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

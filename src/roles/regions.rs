@@ -17,7 +17,6 @@ use super::{
 };
 use config::Config;
 use journal::port::Log as _;
-use ops::admin;
 use peer::{Credentials, PeerIdentity, Role, ca::Dev};
 use region::{Dependencies, OutageTracker, RegionState, Regions};
 

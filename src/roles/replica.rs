@@ -30,6 +30,10 @@ use ::{
     engine::start::{self as engine, Engine, Notice, Ports},
     fleet::{self as edge, snapshot},
 };
+use admin::{
+    fleet::{self, Fleet, Member, Status},
+    token::Token,
+};
 use base::{BUCKETS, tasks::Tasks};
 use config::Config;
 use coordination::{
@@ -41,10 +45,6 @@ use coordination::{
     timing::Timing,
 };
 use ops::{
-    admin::{
-        fleet::{self, Fleet, Member, Status},
-        token::Token,
-    },
     kube::{self, fence},
     ready::Readiness,
     threads::Threads,

@@ -21,16 +21,14 @@ use super::{
     remove_if_exists,
     stored::{self, MountedStore},
 };
+use admin::{
+    gateway::{Gateway, Status},
+    retire::{Retirement, Retiring},
+};
 use base::{disk::write_private, tasks::Tasks};
 use config::Config;
 use journal::{port::Log as _, wal::Wal};
-use ops::{
-    admin::{
-        gateway::{Gateway, Status},
-        retire::{Retirement, Retiring},
-    },
-    ready::Readiness,
-};
+use ops::ready::Readiness;
 
 /// Name of the file in the journal's folder that marks its gateway as retired.
 const MARKER: &str = "retired";

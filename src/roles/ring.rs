@@ -13,7 +13,7 @@ use serde::Deserialize;
 use super::{base::ProcessContext, error::Error, ingress::Ingress, listen};
 use base::IngestorUid;
 use config::Config;
-use ops::admin::token;
+use ops::admin_port::loopback;
 use peer::Credentials;
 use region::{
     Dependencies,
@@ -48,7 +48,7 @@ pub(super) async fn join(
     )?;
     Ok(Router::new()
         .route("/ring", get(list_gateways))
-        .layer(middleware::from_fn(token::refuse_dns_rebinding))
+        .layer(middleware::from_fn(loopback::refuse_dns_rebinding))
         .with_state(ring))
 }
 

@@ -11,14 +11,14 @@ use super::{
     journal_routes::JournalRoutes,
     left_store,
 };
+use admin::{
+    journals::{JournalRouters, StoreSource},
+    sessions::Sessions,
+};
 use config::Config;
 use gateway::{PreparedGateway, journals::JournalChoice};
 use journal::{port::Log as _, wal::Wal};
 use lifecycle::{Mounts, Ports, PreparedStore, ServedJournal, StoreFailure, StoredJournals};
-use ops::{
-    admin::journals::{JournalRouters, StoreSource},
-    kube::sessions::Sessions,
-};
 use remote::server::journals::{Check, StoredJournal};
 use store::HeldJournal;
 

@@ -5,8 +5,9 @@ use std::{io, net::SocketAddr, sync::Arc};
 use kube::Client;
 
 use super::{base::ProcessContext, error::Error, ingress::Ingress, listen, stored::MountedStore};
+use admin::sessions::Sessions;
 use config::Config;
-use ops::{admin::teams, kube::sessions::Sessions};
+use ops::admin_port::teams;
 
 /// Starts to follow the sessions of teams. `None`: the configuration has no port for them.
 ///

@@ -3,25 +3,24 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
+use admin::token::Token;
 use axum::{body::Body, extract::ConnectInfo, http::Request};
 use base::{
     Event, IngestorUid, LetterId, Millis, Origin, PackedHeaders, PayloadDigest, RecordId,
     SpecDigest, tasks::Tasks, time::SystemClock,
 };
+use history::dead_letters::{self, Events};
 use http::StatusCode;
 use journal::{
     Subscription,
     port::{Endpoints as _, Log as _},
     wal::{self, Wal},
 };
+use lifecycle::journal_metrics::JournalMetrics;
 use ops::{
-    admin::{
-        self, Admin, Probes,
-        events::{self, Events},
-        token::Token,
-    },
+    admin_port::{self, Admin, Probes},
     escaped::is_terminal_control,
-    metrics::{self, journal::JournalMetrics},
+    metrics,
     ready::Readiness,
 };
 use reports::testing::{FakeFacts, serving};
@@ -88,7 +87,7 @@ impl AdminPort {
             journal: journal.clone(),
             facts: facts.clone(),
         };
-        let router = admin::probes(probes).merge(events::routes(letters, token.clone()));
+        let router = admin_port::probes(probes).merge(dead_letters::routes(letters, token.clone()));
         server.serve(router, &tasks);
         Self {
             data,
@@ -210,7 +209,7 @@ async fn dead_letters_need_token_and_loopback() {
         journal: port.journal.clone(),
         facts: port.facts.clone(),
     };
-    let router = events::routes(letters, port.token.clone());
+    let router = dead_letters::routes(letters, port.token.clone());
     for (peer, want) in [
         ("192.0.2.7:4000", StatusCode::FORBIDDEN),
         ("[2001:db8::1]:4000", StatusCode::FORBIDDEN),
@@ -269,7 +268,7 @@ async fn dead_letter_is_replayed_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reused_key_gets_new_id() {
     let port = AdminPort::start().await;
-    port.add_dead_letter(events::KEY_REUSED).await;
+    port.add_dead_letter(dead_letters::KEY_REUSED).await;
     let first = port.events("replay --all").await;
     first.prints(0, "delivery-1~abababab queued again");
     assert_eq!(port.events("replay --all").await.ok(), "");
@@ -328,12 +327,12 @@ async fn foreign_host_reads_no_state() {
     let gate = readiness.gate("journal");
     gate.shut("it is being read");
     let registry = metrics::registry().unwrap();
-    let router = admin::probes(Probes {
+    let router = admin_port::probes(Probes {
         readiness,
         registry,
     })
     .merge(admin::regions::open(Arc::new(NoRegions)))
-    .merge(admin::openapi_route("{}".to_owned()));
+    .merge(admin_port::openapi_route("{}".to_owned()));
     let get = async |path: &str, host: &str| {
         let peer = ConnectInfo(SocketAddr::from(([127, 0, 0, 1], 1)));
         let request = Request::get(path).header("host", host).extension(peer);

@@ -170,11 +170,11 @@ const PURE: &[&str] = &[
     "crates/cli/page/src/findings/remediations.rs",
     "crates/cli/page/src/findings/row.rs",
     "crates/cli/page/src/findings/rules.rs",
-    "crates/runtime/ops/src/search_terms.rs",
+    "crates/runtime/admin/src/search_terms.rs",
     "crates/cli/page/src/traffic.rs",
     "crates/runtime/ops/src/clock.rs",
     "crates/runtime/ops/src/kube/failure.rs",
-    "crates/runtime/ops/src/kube/sessions/table.rs",
+    "crates/runtime/admin/src/sessions/table.rs",
     "crates/outputs/outbound/src/forward/broker/messages.rs",
     "crates/outputs/outbound/src/forward/budget.rs",
     "crates/outputs/outbound/src/forward/health.rs",
@@ -367,6 +367,23 @@ fn crates_depend_only_on_earlier_folders() {
         }
     }
     assert!(edges > 100, "only {edges} dependencies were seen");
+}
+
+/// Every process and command uses `ops`, so a change of the journal or of a mapping must not rebuild it.
+#[test]
+fn ops_knows_neither_journals_nor_decisions() {
+    let mut cargo = Command::new(env!("CARGO"));
+    cargo.args([
+        "tree",
+        "--locked",
+        "--package=zen-fabric-ops",
+        "--prefix=none",
+    ]);
+    let tree = cargo.current_dir(root()).output().unwrap().stdout;
+    let tree = String::from_utf8(tree).unwrap();
+    let has = |name: &str| tree.contains(&format!("\nzen-fabric-{name} v"));
+    assert!(has("base"), "{tree}");
+    assert!(!has("journal") && !has("decide"), "{tree}");
 }
 
 #[test]

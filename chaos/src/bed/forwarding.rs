@@ -6,6 +6,10 @@ use std::{
     time::Duration,
 };
 
+use admin::{
+    gateway::Status,
+    journals::{JournalState, StoreStatus},
+};
 use cluster::store::{Link, Store};
 use harness::{
     clock::Moment,
@@ -19,10 +23,6 @@ use harness::{
 };
 use http::StatusCode;
 use operate::process::Client;
-use ops::admin::{
-    gateway::Status,
-    journals::{JournalState, StoreStatus},
-};
 use serde_json::{Value, json};
 
 use super::{

@@ -17,13 +17,11 @@ use crate::roles::{
     remove_if_exists,
     replica::{self, Replica},
 };
+use admin::token::{Token, URL_FILE};
 use base::time::Clock;
 use config::{LoadedConfig, Roles};
 use gateway::journals::JournalChoice;
-use ops::{
-    admin::token::{Token, URL_FILE},
-    ready::Gate,
-};
+use ops::ready::Gate;
 use peer::{PeerIdentity, Role};
 
 /// Name of the readiness gate by which `dev` counts as not ready until each of its cores has been ready once.

@@ -32,6 +32,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use admin::token::PAGE_FILE;
 use api::{Destination, Ingestor, IngestorStatus, ingestor::ForwardStatus};
 use axum::response::IntoResponse;
 use bytes::Bytes;
@@ -42,7 +43,6 @@ use kube::{
     Api,
     api::{Patch, PatchParams},
 };
-use ops::admin::token::PAGE_FILE;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testbed::recorder::Recorder;

@@ -2,11 +2,11 @@
 
 use std::{fs, path::Path};
 
+use admin::token::PAGE_FILE;
 use api::{Destination, Ingestor, IngestorStatus, RemediationRule};
 use cluster::samples;
 use http::Request;
 use http_body_util::Full;
-use ops::admin::token::PAGE_FILE;
 use serde_json::{Value, json};
 
 use super::dev::{Dev, Sender, found};

@@ -25,6 +25,7 @@ use std::{
     time::Duration,
 };
 
+use admin::history::{Delivery, Outcome, SearchRequest};
 use api::{Destination, Ingestor, Observation, annotations::INGESTOR_UID};
 use base::{
     Event, Group, IngestorUid, Letter, Millis,
@@ -42,7 +43,6 @@ use journal::{
     wal::{Options, Wal},
 };
 use kube::{Api, ResourceExt as _};
-use ops::admin::history::{Delivery, Outcome, SearchRequest};
 use reports::facts::{FactSource, HistoryState, IngestorState};
 use serde_json::{Value, json};
 use store::{

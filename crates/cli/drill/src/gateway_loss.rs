@@ -16,16 +16,16 @@ use super::{
     gateway_pod::{ADMIN_PORT, GatewayPod, PodClient},
     pods::{Pods, Target},
 };
+use admin::{
+    gateway::Status,
+    journals::{JournalState, TakeoverStatus},
+};
 use api::{Ingestor, drill::NAME, ingestor::ForwardStatus};
 use command::{
     Failure,
     cluster::{self, text_at},
 };
 use locate::{fleet::FleetClient, http::excerpt, journals::LOCAL_SUFFIX};
-use ops::admin::{
-    gateway::Status,
-    journals::{JournalState, TakeoverStatus},
-};
 
 pub(super) const PLAN: &str = "The fleet is healthy, and no disruption budget forbids an eviction. The drill kills the first gateway that has a backlog of its events, and deletes no PersistentVolumeClaim. Until it is back or its journal is adopted, real ordered events pause. Its open deliveries may repeat.";
 

@@ -16,6 +16,10 @@ use super::{
     report::Report,
     traffic::Traffic,
 };
+use admin::{
+    journals::{self, StoreStatus},
+    recovery::{Phase, Request, Selector, Source, Step},
+};
 use command::{
     Failure, Streams,
     cluster::{self, escape_query, text_at},
@@ -29,12 +33,7 @@ use operate::{
         moved,
     },
 };
-use ops::{
-    admin::journals::{self, StoreStatus},
-    kube::failure::Failure as ApiFailure,
-    recovery::{Phase, Request, Selector, Source, Step},
-    shutdown::Signals,
-};
+use ops::{kube::failure::Failure as ApiFailure, shutdown::Signals};
 
 /// Number of events that wait when the gateways stop.
 const BACKLOG: usize = 200;

@@ -14,11 +14,9 @@ use crate::{
     fleet::FleetClient,
     http as web, replicas,
 };
+use admin::token::URL_FILE;
 use command::{Environment, Failure};
-use ops::{
-    admin::token::URL_FILE,
-    kube::failure::{Cause, Failure as ApiFailure, Verb},
-};
+use ops::kube::failure::{Cause, Failure as ApiFailure, Verb};
 
 /// Time for a gateway's answer, which comes from its memory. People ask when a gateway hangs.
 const TIMEOUT: Duration = Duration::from_secs(10);

@@ -19,12 +19,12 @@ use crate::{
     team::TeamFlags,
     teams_port,
 };
+use admin::token::TOKEN_FILE;
 use api::names::is_subdomain;
 use command::{
     Environment, Exit, Failure, Streams,
     connection::{ClusterAccess, ClusterFlags, non_empty_variable, qualified_name},
 };
-use ops::admin::token::TOKEN_FILE;
 
 #[derive(clap::Args, Clone, Debug)]
 #[command(next_help_heading = "Which gateways")]

@@ -17,13 +17,14 @@ use crate::{
     session::{Levels, is_allowed},
     teams_port,
 };
+use admin::token::TOKEN_FILE;
 use api::names::is_subdomain;
 use command::{
     Environment, Failure,
     connection::{ClusterAccess, ClusterFlags, qualified_name},
     dev_cluster::{DEV_KUBECONFIG, TrialCluster, embedded_api_flags},
 };
-use ops::{admin::token::TOKEN_FILE, kube::kubeconfig::Selection};
+use ops::kube::kubeconfig::Selection;
 
 #[derive(clap::Args, Debug)]
 #[command(next_help_heading = "Cluster")]

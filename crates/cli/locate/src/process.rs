@@ -16,30 +16,27 @@ use crate::{
     journals::StoredJournal,
     session::missing_right,
 };
-use api::session::Level;
-use command::cluster::escape_query;
-use ops::admin::{
-    history::{
-        LiveAnswer, LiveRequest, ResendAnswer, ResendRequest, SearchAnswer, SearchRequest,
-        Selection,
-    },
-    regions::Region,
-    retire::Retirement,
-    token::FileError,
-    wire::{
-        BatchReplay, BatchReplayed, Detail, Discard, Discarded, Page, Problem, ReplayedOne, Tallies,
-    },
-};
-use ops::{
+use admin::{
     erasure::{
         CoverageAnswer, CoverageRequest, DELETED_UID_QUERY, ERASABLE_QUERY, EraseAnswer,
         EraseRequest, PurgeAnswer, PurgeRequest,
     },
     histories,
+    history::{
+        LiveAnswer, LiveRequest, ResendAnswer, ResendRequest, SearchAnswer, SearchRequest,
+        Selection,
+    },
     last_refusals::RefusalList,
     recovery,
+    regions::Region,
+    retire::Retirement,
+    token::FileError,
     undelivered::{ChangeAnswer, ChangeRequest, ListAnswer, ListRequest},
+    wire::{BatchReplay, BatchReplayed, Detail, Discard, Discarded, Page, ReplayedOne, Tallies},
 };
+use api::session::Level;
+use command::cluster::escape_query;
+use ops::admin_port::Problem;
 
 /// Refusals of a replay after which that of another dead letter may work.
 const ABOUT_ONE_LETTER: [StatusCode; 3] = [
@@ -362,7 +359,7 @@ impl Client {
         self.request(Method::GET, "/retire", None).await
     }
 
-    pub async fn gateway_status(&self) -> Result<ops::admin::gateway::Status, Error> {
+    pub async fn gateway_status(&self) -> Result<admin::gateway::Status, Error> {
         self.request(Method::GET, "/gateway", None).await
     }
 

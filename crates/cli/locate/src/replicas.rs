@@ -12,13 +12,13 @@ use http::{Method, Request, header};
 use http_body_util::Full;
 
 use super::http as client;
-use command::{Environment, Failure};
-use config::Value as _;
-use ops::admin::{
+use admin::{
     fleet::Status,
     gateway,
     token::{FileError, Token, URL_FILE},
 };
+use command::{Environment, Failure};
+use config::Value as _;
 
 /// Longest time for a core's answer to a question about its state, which it has in memory.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);

@@ -7,13 +7,14 @@ use rand::{TryRng as _, rngs::SysRng};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde_json::{Value, json};
 
+use admin::sessions;
 use api::{EventSession, EventSessionSpec, GROUP, session::Level};
 use base::{
     Millis,
     time::{Clock as _, SystemClock},
 };
 use command::cluster::{create, text_at};
-use ops::kube::{failure::Failure, sessions};
+use ops::kube::failure::Failure;
 
 /// Age at which a session is replaced, a minute before gateways refuse it.
 const RENEW_AFTER: Duration = Duration::from_mins(4);

@@ -17,6 +17,7 @@ use crate::{
     http::{ANSWER_LIMIT, TIMEOUT},
     session::{Levels, Secret, Session},
 };
+use admin::sessions;
 use api::names::is_subdomain;
 use base::time::{Clock as _, SystemClock};
 use command::{
@@ -24,8 +25,8 @@ use command::{
     cluster::{self, text_at},
 };
 use ops::{
-    admin::wire::Problem,
-    kube::{call, failure::Cause, sessions},
+    admin_port::Problem,
+    kube::{call, failure::Cause},
 };
 use wire::FleetNames;
 

@@ -25,7 +25,7 @@ use base::{
 use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags};
 use config::Config;
 use ops::{
-    admin::{self, Admin, Probes},
+    admin_port::{self, Admin, Probes},
     metrics,
     ready::Readiness,
     shutdown::Signals,
@@ -241,7 +241,7 @@ async fn keep_renewing(
         readiness,
         registry,
     };
-    server.serve(admin::probes(probes), &tasks);
+    server.serve(admin_port::probes(probes), &tasks);
     gate.open();
     let mut issued_at = SystemClock.instant();
     let renewing = async {

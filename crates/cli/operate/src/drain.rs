@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::replicas::{self, Replica};
+use admin::fleet::Status;
 use command::{Environment, Exit, Failure, Streams, output::Format};
-use ops::admin::fleet::Status;
 
 /// Interval at which `drain` asks the core how many buckets it still owns.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);

@@ -10,14 +10,14 @@ use super::{
     session::Levels,
     terminal::ListFormat,
 };
+use admin::{
+    history::{Delivery, KeptRequest, OBSERVATIONS, Outcome, Payload},
+    wire::{Detail, LetterName, Page, Summary},
+};
 use api::session::Level;
 use command::{
     Environment, Exit, Failure, Streams,
     output::{self, Format},
-};
-use ops::admin::{
-    history::{Delivery, KeptRequest, OBSERVATIONS, Outcome, Payload},
-    wire::{Detail, LetterName, Page, Summary},
 };
 
 /// Least number of dead letters that `list` asks for at once. Its filters may leave few of them.

@@ -19,16 +19,14 @@ use crate::{
     process::Client,
     session::Levels,
 };
+use admin::{
+    history::{Outcome, Selection, parse_run_name},
+    search_terms::trimmed,
+    wire::parse_record_id,
+};
 use api::session::Level;
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, output::Format};
-use ops::{
-    admin::{
-        history::{Outcome, Selection, parse_run_name},
-        wire::parse_record_id,
-    },
-    search_terms::trimmed,
-};
 
 /// Time by which this machine's clock may be behind the one that a user has read a time from.
 const CLOCK_TOLERANCE: Duration = Duration::from_mins(5);

@@ -3,8 +3,8 @@
 use std::path::PathBuf;
 
 use crate::replicas;
+use admin::token::{PAGE_FILE, Token};
 use command::{Environment, Exit, Failure, Streams, output::Format};
-use ops::admin::token::{PAGE_FILE, Token};
 
 /// The arguments of `zen-fabric page`, which prints the link to the web page of a running gateway.
 #[derive(clap::Args, Debug)]

@@ -15,16 +15,14 @@ use crate::{
     fleet::FleetClient,
     terminal::{confirms, table},
 };
+use admin::recovery::{Phase, Progress, QueueProgress, Request, Selector, Source, Step};
 use base::time::{Clock as _, SystemClock};
 use command::{
     Environment, Exit, Failure, Streams,
     connection::{ClusterFlags, non_empty_variable},
     output::{Format, printable},
 };
-use ops::{
-    recovery::{Phase, Progress, QueueProgress, Request, Selector, Source, Step},
-    shutdown::Signals,
-};
+use ops::shutdown::Signals;
 
 /// Interval at which the number of moved events is printed.
 const REPORT_EVERY: Duration = Duration::from_secs(5);

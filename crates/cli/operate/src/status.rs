@@ -17,13 +17,13 @@ use super::{
     replicas,
     terminal::{or_dash, table},
 };
-use api::ingestor::{Follower, Followers, Missing};
-use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
-use ops::admin::{
+use admin::{
     fleet::{Member, Status, StoredObservations},
     gateway,
     journals::StoreStatus,
 };
+use api::ingestor::{Follower, Followers, Missing};
+use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
 
 /// The arguments of `zen-fabric status`.
 #[derive(clap::Args, Debug)]

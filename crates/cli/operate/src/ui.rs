@@ -22,6 +22,7 @@ use ::page::{
     proxy::{self, EnabledChange, Gateways},
     ui::{Context, Viewer, cluster_flags},
 };
+use admin::token::Token;
 use api::{GROUP, Ingestor, Observation, names::is_subdomain, session::Level};
 use base::time::SystemClock;
 use command::{
@@ -29,7 +30,6 @@ use command::{
     cluster::{self, text_at},
     output::Format,
 };
-use ops::admin::token::Token;
 
 /// The arguments of `zen-fabric ui`.
 #[derive(clap::Args, Debug)]

@@ -22,8 +22,8 @@ mod plan;
 mod print;
 pub mod suspend;
 
+use admin::search_terms::TypeFilter;
 use command::connection::split_kind;
-use ops::search_terms::TypeFilter;
 
 /// Flags that narrow a search, or tell events with the same id apart.
 #[derive(clap::Args, Clone, Debug)]

@@ -28,7 +28,7 @@ use self::{
 use crate::ui::{Viewer, no_such_namespace};
 use api::{Observation, ZenAgentRemediation, names::is_subdomain};
 use ops::{
-    admin::events::ErrorResponse,
+    admin_port::ErrorResponse,
     kube::{
         call::{self, Call},
         failure::Verb,

@@ -5,9 +5,9 @@ use std::{
     sync::Arc,
 };
 
+use admin::journals::StoreStatus;
 use base::{Bucket, Millis};
 use coordination::records::ShardMapSpec;
-use ops::admin::journals::StoreStatus;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 

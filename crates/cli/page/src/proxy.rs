@@ -25,11 +25,9 @@ use crate::{
     },
     ui::{Viewer, no_such_namespace},
 };
+use admin::token::{self, Token};
 use ops::{
-    admin::{
-        events::ErrorResponse,
-        token::{self, Token},
-    },
+    admin_port::{ErrorResponse, loopback},
     kube::call::percent,
 };
 
@@ -95,7 +93,7 @@ pub async fn serve(
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
         .layer(middleware::from_fn_with_state(token, token::guard))
         .merge(crate::static_files())
-        .layer(middleware::from_fn(token::refuse_dns_rebinding))
+        .layer(middleware::from_fn(loopback::refuse_dns_rebinding))
         .layer(middleware::map_response(crate::add_security_headers));
     let service = router.into_make_service_with_connect_info::<SocketAddr>();
     axum::serve(listener, service).await

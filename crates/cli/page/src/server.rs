@@ -9,6 +9,7 @@ use std::{
     sync::Arc,
 };
 
+use admin::journals::{StoreSource, StoreStatus};
 use api::{DecisionSpec, session::Level};
 use axum::{
     Json, Router,
@@ -19,11 +20,8 @@ use axum::{
 };
 use base::{IngestorUid, SpecDigest, time::Clock};
 use decide::pipeline::Compiled;
+use history::recent::Recent;
 use journal::Journal;
-use ops::{
-    admin::journals::{StoreSource, StoreStatus},
-    recent::Recent,
-};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::Value;

@@ -37,21 +37,17 @@ use self::{
     route::{Call, Done, Route},
 };
 use crate::traffic::Traffic;
-use api::session::Level;
-use base::{condition::Condition, tasks::Tasks, time::Clock};
-use history::History;
-use ops::{
-    admin::{
-        events::{ErrorResponse, Events},
-        token::{self, Token},
-    },
+use admin::{
     erasure::{DELETED_UID_QUERY, ERASABLE_QUERY, OutsideCopies, Purging},
-    kube::sessions::{self, Scope, Sessions},
     last_refusals::LastRefusals,
-    recent::Recent,
-    tap::Taps,
+    sessions::{self, Scope, Sessions},
+    token::{self, Token},
     traffic::FailedAttempts,
 };
+use api::session::Level;
+use base::{condition::Condition, tasks::Tasks, time::Clock};
+use history::{History, dead_letters::Events, recent::Recent, tap::Taps};
+use ops::admin_port::ErrorResponse;
 
 /// Maximum size of a request's body: ten thousand ids. All requests in flight then hold 32 MiB.
 pub(crate) const MAX_BODY_BYTES: usize = 256 << 10;

@@ -9,9 +9,11 @@ use base::{
 };
 use bytes::Bytes;
 use decide::pipeline::Compiled;
-use history::rows::{Progress, mapping_result};
+use history::{
+    recent::{Recent, RecentEvent},
+    rows::{Progress, mapping_result},
+};
 use journal::{LetterSummary, OutcomeKind};
-use ops::recent::{Recent, RecentEvent};
 use serde_json::{Value, json};
 
 use crate::{

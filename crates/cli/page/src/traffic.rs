@@ -5,9 +5,9 @@ use std::collections::HashMap;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use admin::history::OBSERVATIONS;
 use api::decision::Identity;
 use base::{IngestorUid, Millis};
-use ops::admin::history::OBSERVATIONS;
 
 /// Maximum number of Ingestors and queues that have counts: 8 MiB, at 1.4 KiB each. A namespace gets half.
 const MAX_CHARTS: usize = (8 << 20) / size_of::<Chart>();

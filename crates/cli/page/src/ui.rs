@@ -16,13 +16,11 @@ use std::{
     sync::Arc,
 };
 
+use admin::journals::{JournalState, JournalStatus};
 use api::{Destination, Ingestor, names::is_subdomain, session::Level};
 use base::{Millis, time::Clock};
 use ops::{
-    admin::{
-        events::ErrorResponse,
-        journals::{JournalState, JournalStatus},
-    },
+    admin_port::ErrorResponse,
     kube::{
         call::{self, Call},
         failure::Verb,

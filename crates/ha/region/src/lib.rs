@@ -50,10 +50,10 @@ pub use self::{
 use self::{
     file::RegionsByName, health::RegionHealth, home::Candidate, link::RegionLink, metrics::Metrics,
 };
+use admin::regions;
 use api::ingestor::Placement;
 use base::{Bucket, IngestorUid, tasks::Tasks, time::Clock};
 use coordination::ring::Ring;
-use ops::admin::regions as admin;
 use peer::{Allowed, Credentials, ExpectedPeer};
 
 /// Interval at which the regions file and the CA files that it names are read again.
@@ -420,10 +420,10 @@ impl Regions {
     }
 }
 
-impl admin::Regions for Regions {
+impl regions::Regions for Regions {
     /// Lists all regions for the admin API: whether each is the local one (`own`), whether it accepts events (`takes`),
     /// and if not, `why`. For a remote region without a connection (link), the reason is its unreadable CA file.
-    fn all(&self) -> Vec<admin::Region> {
+    fn all(&self) -> Vec<regions::Region> {
         let topology = self.topology.load();
         let describe = |name: &Arc<str>| {
             let own = **name == *self.own_region;
@@ -439,7 +439,7 @@ impl admin::Regions for Regions {
                 }
                 None => (false, ca_result.and_then(|result| result.clone().err())),
             };
-            admin::Region {
+            regions::Region {
                 name: name.as_ref().to_owned(),
                 own,
                 takes,

@@ -101,7 +101,6 @@ pub struct RingEntry {
 
 /// What a gateway's flags say about its part in the ring.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Options {
     /// The name under which the other gateways list this one.
     pub name: String,

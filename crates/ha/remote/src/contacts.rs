@@ -28,7 +28,6 @@ pub struct Contacts(Mutex<BTreeMap<SocketAddr, Contact>>);
 
 /// A snapshot of [`Contacts`]. An address that has never answered is in neither set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reachability {
     pub heard: BTreeSet<IpAddr>,
     pub silent: BTreeSet<IpAddr>,

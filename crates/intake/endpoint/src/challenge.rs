@@ -47,7 +47,7 @@ impl DescribedChallenge {
         let method = match spec.method {
             ChallengeMethod::Get => Method::GET,
             ChallengeMethod::Head => Method::HEAD,
-            ChallengeMethod::Post | _ => Method::POST,
+            ChallengeMethod::Post => Method::POST,
         };
         if method == Method::POST && condition.is_none() && echo.is_none() {
             return Err(

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use self::forwards::ForwardFacts;
 use super::refusals::{RefusalLog, RefusedRequest, SuppressedRefusals};
+use admin::undelivered::senders_id;
 use api::ingestor::REPEAT_ID;
 use base::{IngestorUid, time::Clock};
 use endpoint::limits::{Quota, TokenBucket};
@@ -24,7 +25,6 @@ use journal::{
     changes::{ChangeSet, Changes, Cursor},
     port::Endpoints,
 };
-use ops::undelivered::senders_id;
 use reports::facts::{
     FactSource, HistoryState, HookReport, IngestorState, JournalUsage, PlacementReport,
     RepeatCounts, SubscriptionReport,

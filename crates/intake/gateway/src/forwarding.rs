@@ -135,12 +135,12 @@ impl Handle {
 
     /// Returns the newest events of the Ingestors to which somebody listens.
     #[must_use]
-    pub fn taps(&self) -> Arc<ops::tap::Taps> {
+    pub fn taps(&self) -> Arc<history::tap::Taps> {
         self.local.taps()
     }
 
     #[must_use]
-    pub fn failed_attempts(&self) -> Arc<ops::traffic::FailedAttempts> {
+    pub fn failed_attempts(&self) -> Arc<admin::traffic::FailedAttempts> {
         self.local.failed_attempts()
     }
 

@@ -113,7 +113,7 @@ impl Handle {
 
     /// Returns the newest events, for the page on the admin port.
     #[must_use]
-    pub fn recent(&self) -> Arc<ops::recent::Recent> {
+    pub fn recent(&self) -> Arc<history::recent::Recent> {
         self.local.recent()
     }
 

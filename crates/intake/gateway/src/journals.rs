@@ -23,15 +23,15 @@ use super::{
     Error, Handle, PreparedGateway, Surroundings, facts::StatusTable, forwarding, handler::Shared,
     journal_usage, metrics::Metrics,
 };
+use admin::traffic::FailedAttempts;
 use api::decision::QueueSpec;
 use base::{LogId, condition::Condition, disk::Disk, locks::FairLock, tasks::Tasks};
-use history::History;
+use history::{History, recent::Recent, tap::Taps};
 use journal::{
     Journal,
     forward::ForwardQueues,
     port::{Letters, Log},
 };
-use ops::{recent::Recent, tap::Taps, traffic::FailedAttempts};
 use outbound::forward::OpenWrites;
 use reports::{facts::FactSource, pace::Paced};
 
@@ -173,7 +173,7 @@ impl JournalHandle {
 
     /// Returns the last refusals of Destinations, which all journals of the gateway share.
     #[must_use]
-    pub fn last_refusals(&self) -> Arc<ops::last_refusals::LastRefusals> {
+    pub fn last_refusals(&self) -> Arc<admin::last_refusals::LastRefusals> {
         Arc::clone(&self.journal.pools.forwarding.last_refusals)
     }
 

@@ -9,6 +9,7 @@
 //! The program and the simulation in `tests/` run this same code. Each brings an [`Opener`] and [`Ports`] (ADR 0063).
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+pub mod journal_metrics;
 pub mod mistakes;
 mod opener;
 mod purge;
@@ -31,10 +32,11 @@ use self::{
     purge::Purger,
     settings::{journal_options, local_journal_name},
 };
+use crate::journal_metrics::JournalMetrics;
 use base::{tasks::Tasks, text::error_chain, time::Clock};
 use config::Config;
 use journal::wal::{self, Wal};
-use ops::{metrics::journal::JournalMetrics, ready::Readiness};
+use ops::ready::Readiness;
 use store::{CacheFolders, JournalFiles};
 
 /// The parts of the process that all its journals use.

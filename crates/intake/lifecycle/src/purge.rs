@@ -15,9 +15,9 @@ use tracing::warn;
 
 use self::progress::{Progress, Stage};
 use crate::Environment;
+use admin::erasure::{PurgeAnswer, PurgeRequest, Purging};
 use base::{Millis, planted, tasks::Tasks, time::Clock};
 use journal::wal::{PurgeLimit, Wal};
-use ops::erasure::{PurgeAnswer, PurgeRequest, Purging};
 use store::{CacheFolders, Leftover};
 
 /// Rate at which the purges of all journals of a gateway read together.

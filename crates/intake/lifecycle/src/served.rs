@@ -5,14 +5,14 @@ use std::{sync::Arc, time::Duration};
 use futures::{FutureExt as _, future::BoxFuture};
 
 use crate::purge::JournalPurge;
+use admin::{
+    erasure::{OutsideCopies, Purging},
+    sessions::Scope,
+};
 use base::{tasks::Tasks, time::Clock};
 use gateway::journals::JournalHandle;
+use history::dead_letters::Events;
 use journal::{port::Log as _, wal::Wal};
-use ops::{
-    admin::events::Events,
-    erasure::{OutsideCopies, Purging},
-    kube::sessions::Scope,
-};
 
 #[derive(Debug)]
 pub struct ServedJournal {

@@ -13,7 +13,7 @@ use prometheus::{
 use tracing::warn;
 
 use crate::Settings;
-use ops::admin::journals::ExternalStoreStatus;
+use admin::journals::ExternalStoreStatus;
 use store::{Bucket, ExternalState, ExternalStore};
 
 /// Clones share the stores.

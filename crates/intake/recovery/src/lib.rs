@@ -29,10 +29,10 @@ use prometheus::{IntCounterVec, Opts, Registry};
 use tokio_util::sync::CancellationToken;
 
 use self::{external::ExternalStores, session::Session};
+use admin::journals::ExternalStoreStatus;
 use base::{tasks::Tasks, time::Clock};
 use history::History;
 use journal::wal::{self, Wal};
-use ops::admin::journals::ExternalStoreStatus;
 use reports::facts::FactSource;
 use store::{Bucket, CacheFolders, JournalFiles};
 

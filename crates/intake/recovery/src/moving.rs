@@ -21,18 +21,17 @@ use crate::{
     sources::Sources,
     survey::DeadLetters,
 };
+use admin::{
+    audit::Access,
+    recovery::{Progress, QueueProgress, Request, Source},
+    token::TOKEN_FILE,
+    wire::NotSelected,
+};
 use base::{Event, LetterId, Millis, QueueId, SpecDigest};
+use history::dead_letters::{Judge, event_to_retry};
 use journal::{
     AppendError,
     port::{Endpoints as _, Letters as _, Log as _},
-};
-use ops::{
-    admin::{
-        events::{Judge, NotSelected, event_to_retry},
-        token::TOKEN_FILE,
-    },
-    audit::Access,
-    recovery::{Progress, QueueProgress, Request, Source},
 };
 
 /// Time without a move after which a recovery ends.

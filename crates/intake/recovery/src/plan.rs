@@ -8,10 +8,10 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::shared::Team;
+use admin::recovery::{Request, Selector, Source};
 use api::decision::Identity;
 use base::QueueId;
 use decide::forward::{StoredPolicy, owed::NamespaceHash};
-use ops::recovery::{Request, Selector, Source};
 
 /// A forward queue, as the specs in its journal describe it.
 #[derive(Clone, Debug)]

@@ -15,11 +15,11 @@ use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Client;
 
 use crate::Recovery;
-use ops::{
-    admin::token::{self, Token},
-    kube::call,
+use admin::{
     recovery::{ANNOUNCED_PATH, PATH, Progress, Request, config_map_name},
+    token::{self, Token},
 };
+use ops::{admin_port::loopback, kube::call};
 
 /// Room for a request with some hundred selectors.
 const MAX_REQUEST_BYTES: usize = 64 << 10;
@@ -92,7 +92,7 @@ impl Recovery {
             .with_state(Arc::clone(self));
         let announced = Router::new()
             .route(ANNOUNCED_PATH, post(answer_if_announced))
-            .route_layer(middleware::from_fn(token::refuse_dns_rebinding))
+            .route_layer(middleware::from_fn(loopback::refuse_dns_rebinding))
             .with_state((Arc::clone(self), Arc::new(announcements)));
         let routes = with_token.merge(announced);
         routes.route_layer(DefaultBodyLimit::max(MAX_REQUEST_BYTES))

@@ -15,7 +15,7 @@ use crate::{
     moving::{Plan, STORE_DOWN},
     sources::{BATCH_GRACE, Sources},
 };
-use ops::recovery::{Phase, Progress, Request, Source, Step};
+use admin::recovery::{Phase, Progress, Request, Source, Step};
 
 /// Time without a request after which a recovery ends, so that none outlives its command.
 const MAX_SILENCE: Duration = Duration::from_secs(30);

@@ -50,7 +50,6 @@ const USER_LENGTH: usize = 512;
     )
 )]
 #[schemars(extend("x-kubernetes-validations" = [rule("self == oldSelf", "a session can't be changed")]))]
-#[non_exhaustive]
 pub struct EventSessionSpec {
     /// Name of the user who creates the session, as the API server knows it. Gateways log it.
     #[schemars(length(max = USER_LENGTH))]
@@ -71,7 +70,6 @@ impl EventSessionSpec {
 /// What somebody may do with the events of a namespace. Each level includes those before it.
 #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Level {
     /// List events and dead letters, without what senders and receivers have written.
     Events,

@@ -7,7 +7,6 @@ pub const REASON: &str = "EventsFailing";
 const MAX_CHARS: usize = 1_024;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct FailingEvents {
     pub count: u64,
     pub last_failure: String,
@@ -15,7 +14,6 @@ pub struct FailingEvents {
 
 /// An event that keeps breaking connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct BreakingEvent {
     pub webhook_id: String,
     pub cancel_command: String,

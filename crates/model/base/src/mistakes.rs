@@ -16,7 +16,6 @@ macro_rules! declare_mistakes {
     ($($mistake:ident,)+) => {
         /// Wrong logic that a simulation must find. A misspelt one fails to compile, in the product and in the test.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        #[non_exhaustive]
         pub enum Mistake {
             $($mistake,)+
         }

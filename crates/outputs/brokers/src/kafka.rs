@@ -206,7 +206,7 @@ async fn producer(cluster: &Kafka, target: &KafkaTarget) -> Result<Producer, Err
         Compression::Gzip => krafka::Compression::Gzip,
         Compression::Snappy => krafka::Compression::Snappy,
         Compression::Lz4 => krafka::Compression::Lz4,
-        Compression::None | _ => krafka::Compression::None,
+        Compression::None => krafka::Compression::None,
     };
     let building = cluster
         .producer()

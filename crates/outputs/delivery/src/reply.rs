@@ -18,7 +18,6 @@ pub const MAX_REPLY_BYTES: u32 = 256 * 1_024;
 
 /// The response that a sender gets in place of the usual one: the service's, or the fallback.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Reply {
     pub status: StatusCode,
     /// `None`: the body is empty.

@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use crate::{Board, Name, batch::first_in, lanes::Spans, snapshot::Snapshot};
+use admin::sessions::Scope;
 use base::{Millis, QueueId};
 use decide::forward::owed::{Cause, Debt, NamespaceHash, debts_of};
 use journal::{Journal, forward::ForwardQueues};
-use ops::kube::sessions::Scope;
 
 /// A team that isn't behind gets its events within so many pauses.
 const POLLS: u32 = 40;

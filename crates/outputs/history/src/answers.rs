@@ -5,17 +5,17 @@ use std::time::Duration;
 use crate::{
     Detail, Found, History, KeptEvent, Refusal,
     event::to_timestamp,
+    recent::Recent,
     search::{MAX_BYTES, TIME_SLICE},
     without_payloads,
 };
+use admin::{
+    histories::{self, FirstPage},
+    history::{SearchAnswer, SearchRequest, Selection},
+    sessions::Scope,
+};
 use api::decision::Identity;
 use base::IngestorUid;
-use ops::{
-    admin::history::{SearchAnswer, SearchRequest, Selection},
-    histories::{self, FirstPage},
-    kube::sessions::Scope,
-    recent::Recent,
-};
 
 /// Number of events after which an answer takes no further Ingestor.
 const MAX_EVENTS_OF_ALL: usize = 2_048;

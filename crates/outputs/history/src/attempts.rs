@@ -16,9 +16,9 @@ use crate::{
     store::{CompanionView, FileView, Folder, Reuse},
     teams::{TeamSummary, describe_attempt},
 };
+use admin::history::{Attempt, UserChange};
 use base::{Event, Millis};
 use delivery::attempts::{AttemptLine, accepted_at_of, stored_event_id};
-use ops::admin::history::{Attempt, UserChange};
 
 /// Size of one read. No intact line is nearly as long.
 const CHUNK_BYTES: u64 = 256 * 1_024;

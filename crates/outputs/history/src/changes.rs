@@ -1,9 +1,9 @@
 //! Notes among an event's attempts who has retried or resent it, since teams can't read the audit log.
 
 use crate::{History, event::to_timestamp};
+use admin::{history::UserChange, sessions::Scope};
 use base::{Event, IngestorUid, Millis};
 use delivery::attempts::AttemptLine;
-use ops::{admin::history::UserChange, kube::sessions::Scope};
 
 base::with_names! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]

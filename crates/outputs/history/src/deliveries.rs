@@ -12,9 +12,9 @@ use crate::{
     outcome::{Evidence, has_sent_all},
     store::FileView,
 };
+use admin::history::{Delivery, Outcome};
 use base::{IngestorUid, Millis, RecordId};
 use decide::forward::owed::RECEIVER_NAME;
-use ops::admin::history::{Delivery, Outcome};
 use reports::facts::IngestorState;
 
 /// Number of attempts to one Destination that an answer has, over all its events. The newest ones are kept.
@@ -22,7 +22,6 @@ const MAX_ATTEMPTS: usize = 512;
 
 /// How much to say about each delivery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Detail {
     Outcome,
     Attempts,

@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::Deserialize;
 
+use admin::history::{Delivery, KeptRequest, Payload};
 use base::{Event, Millis, PackedHeaders, Position, RecordId};
 use decide::{
     forward::{
@@ -11,7 +12,6 @@ use decide::{
     },
     names::{EVENT_TYPE_HEADER, MAX_TYPE_CHARS},
 };
-use ops::admin::history::{Delivery, KeptRequest, Payload};
 
 /// Headers in which the gateway or a sender names the type of an event.
 const TYPE_HEADERS: [&str; 5] = [

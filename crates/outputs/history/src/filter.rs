@@ -11,19 +11,17 @@ use crate::{
     store::FileView,
     without_payloads,
 };
+use admin::{
+    history::{Delivery, Outcome, Progress, Selection},
+    search_terms::{TypeFilter, text_term},
+    sessions::Scope,
+    undelivered::senders_id,
+    wire::parse_record_id,
+};
 use base::{LogId, Millis, Position};
 use decide::{
     forward::{Condition, webhook_id},
     text::clip,
-};
-use ops::{
-    admin::{
-        history::{Delivery, Outcome, Progress, Selection},
-        wire::parse_record_id,
-    },
-    kube::sessions::Scope,
-    search_terms::{TypeFilter, text_term},
-    undelivered::senders_id,
 };
 
 /// Maximum length of an expression's failure in an answer, in characters.
@@ -248,7 +246,7 @@ impl Filter {
             if !self.searches_payloads {
                 return without_payloads::mentions(kept, text);
             }
-            ops::recent::mentions(event, request_id, text)
+            crate::recent::mentions(event, request_id, text)
         };
         if !self.includes_time(event.accepted_at) {
             return false;

@@ -6,14 +6,14 @@ use crate::{
     Detail, History, KeptEvent, Refusal,
     event::to_timestamp,
     filter::{Filter, Resent, has_delivery},
+    recent::{Recent, RecentEvent},
     search::{MAX_BYTES, MAX_EVENTS},
 };
-use base::{IngestorUid, Millis};
-use ops::{
-    admin::history::{Delivery, Progress, SearchRequest},
-    kube::sessions::Scope,
-    recent::{Recent, RecentEvent},
+use admin::{
+    history::{Delivery, Progress, SearchRequest},
+    sessions::Scope,
 };
+use base::{IngestorUid, Millis};
 
 /// Events with their deliveries, the newest first.
 pub(crate) type Delivered = Vec<(KeptEvent, Vec<Delivery>)>;

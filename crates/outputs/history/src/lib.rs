@@ -13,6 +13,7 @@
 mod answers;
 mod attempts;
 mod changes;
+pub mod dead_letters;
 mod deliveries;
 mod erasure;
 mod event;
@@ -24,6 +25,7 @@ mod moves;
 mod names;
 mod observations;
 mod outcome;
+pub mod recent;
 mod recorder;
 mod removed;
 mod resend;
@@ -33,6 +35,7 @@ mod search;
 mod shared_limit;
 mod store;
 mod summary;
+pub mod tap;
 mod teams;
 #[cfg(test)]
 mod tests;
@@ -63,6 +66,7 @@ use self::{
     recorder::{Metrics, RecorderState},
     store::Store,
 };
+use admin::{queue_requests::QueueRequests, sessions::Scope};
 use api::decision::{Identity, QueueSpec};
 use base::{
     IngestorUid, QueueId,
@@ -72,7 +76,6 @@ use base::{
 };
 use delivery::attempts::AttemptBuffer;
 use journal::{Journal, forward::ForwardQueues};
-use ops::{kube::sessions::Scope, queue_requests::QueueRequests};
 use reports::facts::{FactSource, HistoryState};
 
 /// Why a gateway keeps nothing, in statuses and in answers to commands.

@@ -7,11 +7,11 @@ use crate::{
     outcome::Evidence,
     rows::{Progress, mapping_result},
 };
+use admin::history::{Delivery, OBSERVATIONS};
 use api::{DecisionSpec, ingestor::Strategy};
 use base::{IngestorUid, Record, RecordId};
 use decide::pipeline::{Compiled, Decision, Verdict};
 use journal::{OutcomeKind, Tally};
-use ops::admin::history::{Delivery, OBSERVATIONS};
 
 /// Holds the journal's state of an event in its Ingestor's own queue.
 struct OwnRecord {

@@ -1,7 +1,7 @@
 //! Decides the outcome of a delivery from what is known of it. It does no I/O.
 
+use admin::history::Outcome;
 use journal::Tally;
-use ops::admin::history::Outcome;
 
 /// Holds the facts that the attempts and the journal give about one event at one Destination.
 #[derive(Clone, Copy, Debug, Default)]

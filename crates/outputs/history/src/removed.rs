@@ -8,12 +8,12 @@ use std::{
 use parking_lot::Mutex;
 
 use crate::{History, Refusal, store::Store};
+use admin::{
+    erasure::{CoverageAnswer, CoverageRequest},
+    sessions::Scope,
+};
 use api::decision::Identity;
 use base::{Millis, QueueId};
-use ops::{
-    erasure::{CoverageAnswer, CoverageRequest},
-    kube::sessions::Scope,
-};
 
 impl History {
     async fn identities(&self) -> Result<Vec<Option<Identity>>, Refusal> {

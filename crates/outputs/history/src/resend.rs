@@ -10,6 +10,12 @@ use crate::{
     filter::count_failure,
     search::{MAX_EVENTS, Step},
 };
+use admin::{
+    audit::Access,
+    history::{OBSERVATIONS, Progress, ResendAnswer, ResendRequest, parse_run_name},
+    sessions::Scope,
+    token::TOKEN_FILE,
+};
 use api::{DecisionSpec, ingestor::Strategy};
 use base::{Event, Group, IngestorUid, LetterId, Origin, SpecDigest};
 use decide::{
@@ -20,14 +26,6 @@ use decide::{
     pipeline::WHOLE,
 };
 use journal::AppendError;
-use ops::{
-    admin::{
-        history::{OBSERVATIONS, Progress, ResendAnswer, ResendRequest, parse_run_name},
-        token::TOKEN_FILE,
-    },
-    audit::Access,
-    kube::sessions::Scope,
-};
 
 /// Number of waiting events above which a queue gets no more from the history, so that Ctrl-C stops a resend soon.
 const MAX_BACKLOG: u64 = 1_000;

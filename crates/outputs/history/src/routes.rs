@@ -12,14 +12,12 @@ use axum::{
 };
 
 use crate::{History, store::Store};
-use ops::{
-    admin::{
-        events::ErrorResponse,
-        history::{ResendAnswer, ResendRequest, SearchAnswer, SearchRequest},
-        token::{self, Token, TokenUser},
-    },
+use admin::{
     audit::{Access, Refs},
+    history::{ResendAnswer, ResendRequest, SearchAnswer, SearchRequest},
+    token::{self, Token, TokenUser},
 };
+use ops::admin_port::ErrorResponse;
 
 /// Reason why the history doesn't do what was asked, with what to do about it.
 #[derive(Clone, Debug, PartialEq, Eq)]

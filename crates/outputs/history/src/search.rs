@@ -15,12 +15,12 @@ use crate::{
     event::to_timestamp,
     filter::{Filter, has_delivery},
 };
+use admin::{
+    history::{Progress, Selection},
+    sessions::Scope,
+};
 use api::decision::Identity;
 use base::{IngestorUid, Millis};
-use ops::{
-    admin::history::{Progress, Selection},
-    kube::sessions::Scope,
-};
 
 /// Maximum number of events in one answer.
 pub(crate) const MAX_EVENTS: usize = 256;

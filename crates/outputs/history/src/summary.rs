@@ -10,7 +10,7 @@ use prost::Message;
 use sha2::{Digest as _, Sha256};
 
 pub(crate) use self::build::{Job, failed_in};
-use ops::undelivered::senders_id;
+use admin::undelivered::senders_id;
 
 /// Sizes that tests lower.
 #[derive(Clone, Copy, Debug)]

@@ -18,6 +18,7 @@ use crate::{
     search::{Step, Turn, scan},
     store::{Batch, Owner, Store},
 };
+use admin::history::Selection;
 use base::{
     Event, HISTORY_QUEUE, IngestorUid, LogId, Millis, Origin, PackedHeaders, PayloadDigest,
     Position, RecordId, SpecDigest,
@@ -29,7 +30,6 @@ use base::{
 };
 use decide::forward::records::annotate;
 use journal::{Tally, wal::history::Codec};
-use ops::admin::history::Selection;
 use reports::facts::HistoryState;
 
 const LOG: LogId = LogId(0x7f3a_0c11);

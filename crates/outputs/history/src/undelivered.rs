@@ -17,20 +17,18 @@ use futures::future::join_all;
 use crate::{
     History, KeptEvent, Refusal,
     attempts::key_of,
+    dead_letters::Events,
     event::to_timestamp,
     filter::{Filter, Resent},
     without_payloads,
 };
-use base::{Millis, QueueId, time::Clock};
-use ops::{
-    admin::{
-        events::Events,
-        history::{Delivery, Outcome, Progress},
-    },
-    kube::sessions::Scope,
+use admin::{
+    history::{Delivery, Outcome, Progress},
     queue_requests::QueueAction,
+    sessions::Scope,
     undelivered::{ListAnswer, ListRequest, is_event_id},
 };
+use base::{Millis, QueueId, time::Clock};
 
 /// Time after which a request answers with what it has done, and lets another one run. The ports allow 10 s.
 const TIME_SLICE: Duration = Duration::from_secs(1);

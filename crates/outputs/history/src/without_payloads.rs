@@ -2,7 +2,7 @@
 //! no I/O.
 
 use crate::{KeptEvent, Refusal};
-use ops::admin::history::{KeptRequest, SearchRequest};
+use admin::history::{KeptRequest, SearchRequest};
 
 /// Refuses a search that asks for payloads, or whose result would depend on them.
 pub(crate) fn check(request: &SearchRequest) -> Result<(), Refusal> {
@@ -15,7 +15,7 @@ pub(crate) fn check(request: &SearchRequest) -> Result<(), Refusal> {
 
 /// Returns whether one of an event's ids has the text. To match anything else would reveal it, letter by letter.
 pub(crate) fn mentions(kept: &KeptEvent, lower_case: &str) -> bool {
-    ops::recent::ids_mention(&kept.event.event_id, kept.request_id.as_deref(), lower_case)
+    crate::recent::ids_mention(&kept.event.event_id, kept.request_id.as_deref(), lower_case)
 }
 
 /// Removes from an event of the answer what senders and receivers have written.

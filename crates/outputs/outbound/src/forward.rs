@@ -57,6 +57,7 @@ pub use self::{
     pools::Pools,
     replies::{PendingReply, WaitingSenders},
 };
+use admin::last_refusals::Refusal;
 use api::decision::QueueSpec;
 use base::{
     DestinationUid, IngestorUid, LogId, QueueId, condition::Condition, quote::Quote, tasks::Tasks,
@@ -69,7 +70,6 @@ use journal::{
     changes::{ChangeSet, Cursor},
     forward::ForwardQueues,
 };
-use ops::last_refusals::Refusal;
 use reports::{
     facts::{ForwardProblem, ForwardState, ReplyMode},
     pace::Paced,
@@ -191,9 +191,9 @@ pub struct Forwarder {
     pub watches_destinations: bool,
     /// Takes attempts to the history. `None`: the gateway keeps none.
     pub attempts: Option<Arc<AttemptBuffer>>,
-    pub failed_attempts: Arc<ops::traffic::FailedAttempts>,
+    pub failed_attempts: Arc<admin::traffic::FailedAttempts>,
     /// Brings users' requests to retry events, and their questions about them.
-    pub requests: Arc<ops::queue_requests::QueueRequests>,
+    pub requests: Arc<admin::queue_requests::QueueRequests>,
     /// The namespaces that the gateway serves. Empty: all.
     pub namespaces: Vec<String>,
     pub clock: Arc<dyn Clock>,

@@ -36,6 +36,7 @@ use crate::target::{
     secrets::{check_secret_type, referenced_secret},
     send::RESPONSE_LIMITS,
 };
+use admin::last_refusals::LastRefusals;
 use api::{Destination, destination::DestinationReason};
 use base::{
     DestinationUid,
@@ -43,7 +44,7 @@ use base::{
     tasks::Tasks,
     time::Clock,
 };
-use ops::{kube::call, last_refusals::LastRefusals};
+use ops::kube::call;
 use reports::outgoing::{Answer, NotSent, SendRequest, Sender};
 
 /// Maximum number of requests to receivers of Observations at once, each for another Destination.

@@ -2,7 +2,6 @@
 
 /// What a gateway has last said about one of its journals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum JournalRole {
     /// The only journal of a gateway without a store.
     #[default]

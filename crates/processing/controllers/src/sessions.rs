@@ -5,8 +5,9 @@ use std::{sync::Arc, time::Duration};
 use tracing::{debug, warn};
 
 use crate::Context;
+use admin::sessions;
 use base::Bucket;
-use ops::kube::{failure::Verb, sessions};
+use ops::kube::failure::Verb;
 
 /// Its owner deletes the sessions. Two cores that do so during a takeover do no harm.
 const BUCKET: Bucket = Bucket(0);

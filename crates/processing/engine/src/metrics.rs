@@ -6,9 +6,9 @@ use prometheus::{
     Gauge, Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry,
 };
 
+use admin::fleet::StoredObservations;
 use journal::ItemCounts;
 use ops::{
-    admin::fleet::StoredObservations,
     kube::failure::{Failure, Verb},
     metrics::Registrar,
 };

@@ -26,13 +26,11 @@ pub use super::owned::Notice;
 pub use controllers::JournalRole;
 
 use crate::retention;
+use admin::fleet::StoredObservations;
 use api::ingestor::{Followers, Missing, followers};
 use base::{Bucket, Epoch, Holder, LogId, tasks::Tasks, time::Clock};
 use controllers::Context;
-use ops::{
-    admin::fleet::StoredObservations,
-    ready::{Gate, Readiness},
-};
+use ops::ready::{Gate, Readiness};
 use reports::Source;
 use resources::observation_limit::DecisionLease;
 

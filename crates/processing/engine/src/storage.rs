@@ -14,8 +14,9 @@ use tracing::warn;
 
 pub(super) use self::decision::{LimitPlan, apply_decision};
 use super::{shared::Shared, writer::WriteError};
+use admin::fleet::StoredObservations;
 use controllers::ObservationRoom;
-use ops::{admin::fleet::StoredObservations, kube::failure::Verb};
+use ops::kube::failure::Verb;
 use pacing::{
     hold::HoldReason,
     storage::{Census, ObservationLimit, Wait},

@@ -11,7 +11,6 @@ const SCHEMES: [&str; 3] = ["s3://", "gs://", "az://"];
 
 /// Says which of its two journals a gateway with a store accepts events into.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StoreMode {
     /// The stored journal, or the local one while the store is down.
     Prefer,
@@ -44,7 +43,6 @@ impl Value for StoreMode {
 
 /// Says how a gateway compresses what it uploads, and the bodies in a stored journal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum StoreCompression {
     Lz4,
     Off,

@@ -13,7 +13,8 @@ pub fn is_terminal_control(char: char) -> bool {
     is_bidi_control(char) || (char.is_control() && !matches!(char, '\n' | '\t'))
 }
 
-pub(crate) const fn is_bidi_control(char: char) -> bool {
+#[must_use]
+pub const fn is_bidi_control(char: char) -> bool {
     matches!(
         char,
         '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'

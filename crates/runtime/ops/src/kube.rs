@@ -12,7 +12,6 @@ pub mod fence;
 pub mod kubeconfig;
 pub mod lines;
 mod login;
-pub mod sessions;
 pub mod trouble;
 pub mod waits;
 

@@ -4,7 +4,6 @@
 //! bounds the series. A metric that names Ingestors has the label [`INGESTOR`], and covers a bounded number of them.
 
 pub mod gates;
-pub mod journal;
 mod process;
 
 use prometheus::{

@@ -28,7 +28,7 @@ use tracing_subscriber::{
     registry::LookupSpan,
 };
 
-use super::{audit::TARGET as AUDIT_TARGET, escaped::Escaped};
+use super::escaped::Escaped;
 
 /// Name of the tracing target of spans that are made for traces only, not for logs.
 pub const TRACES: &str = "zen_fabric_traces";
@@ -36,6 +36,10 @@ pub const TRACES: &str = "zen_fabric_traces";
 /// Log target of the Kubernetes client, off unless a log filter names it. It has an error for each failed connection,
 /// ten a second while a server is away. The caller logs the same failure, with its cause.
 const NOISY_TARGET: &str = "kube_client::client::builder";
+
+/// Log target of the audit's lines, which users know as `zen_fabric::ops::audit`. Only a filter that names it turns
+/// them off.
+pub const AUDIT_TARGET: &str = "zen_fabric_ops::audit";
 
 /// Turns off the logs of the clients of Kafka and NATS, unless a log filter names them. They have errors for each
 /// failed connection, and might quote a login. The Destination's status has the same failures.

@@ -8,6 +8,16 @@ use crate::facts::{
     RepeatCounts, SecretState, SubscriptionReport,
 };
 
+/// Returns the sum of the event counts of several Ingestors.
+#[must_use]
+pub fn total(tallies: impl IntoIterator<Item = Tally>) -> Tally {
+    let mut sum = Tally::default();
+    for tally in tallies {
+        add(&mut sum, &tally);
+    }
+    sum
+}
+
 /// Adds the counts of an Ingestor's events in one journal to the sum of the others.
 pub fn add(sum: &mut Tally, tally: &Tally) {
     let Tally {

@@ -44,7 +44,6 @@ pub struct HealthReport {
 
 /// A [`HealthReport`], with the facts by which `check` tells each problem only once.
 #[derive(Debug, Default)]
-#[non_exhaustive]
 pub struct DetailedReport {
     pub health: HealthReport,
     /// For the Ingestors in `health.objects` that have both: the worst problem, and the entries that have a reason.

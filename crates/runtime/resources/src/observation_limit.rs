@@ -37,7 +37,6 @@ pub struct Decision {
 
 /// The Observations that a sweep has left in the cluster.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct StoredCensus {
     /// End of the sweep, in milliseconds since the Unix epoch.
     pub at: i64,

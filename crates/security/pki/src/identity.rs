@@ -10,7 +10,6 @@ use crate::pem;
 pub struct Identity(pub(crate) CertifiedKey);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum IdentityError {
     #[error("the certificate can't be read: {0}")]
     Certificate(pem::Error),

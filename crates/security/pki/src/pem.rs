@@ -5,7 +5,6 @@ use zeroize::Zeroizing;
 
 /// The parser's own errors quote lines, which might be those of a key. So they aren't passed on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     #[error("it is not a PEM certificate: it has no line -----BEGIN CERTIFICATE-----")]
     NoCertificate,

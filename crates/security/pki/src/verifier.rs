@@ -18,7 +18,6 @@ use x509_parser::parse_x509_certificate;
 
 /// Whom a client trusts. Each certificate may be that of a CA, or the server's own.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Trust {
     Only(Vec<CertificateDer<'static>>),
     /// The CAs of this machine, and these certificates.

@@ -25,7 +25,6 @@ pub struct CacheFolders {
 
 /// A place that may have payloads, although the gateway serves no journal from it.
 #[derive(Debug)]
-#[non_exhaustive]
 pub enum Leftover {
     SetAside,
     OfRecovery,

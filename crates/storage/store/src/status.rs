@@ -21,7 +21,6 @@ pub struct Status {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct KeyStatus {
     pub id: String,
     /// The journals whose heads list the key, or aren't known.
@@ -63,7 +62,6 @@ base::with_names! {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TakeoverReport {
     pub cause: TakeoverCause,
     /// From the previous holder's last sign of life, as this gateway saw it, to the decision.

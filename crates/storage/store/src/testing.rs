@@ -23,7 +23,6 @@ use crate::{
 
 /// One direction of a request to the store.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Transfer<'a> {
     /// Name of the object or folder.
     pub name: &'a str,

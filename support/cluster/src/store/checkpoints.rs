@@ -6,7 +6,6 @@ use super::traffic::JournalPut;
 
 /// A checkpoint on its way to the store. Its blocks have passed before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct StoredCheckpoint {
     /// The journal's id.
     pub journal: String,

@@ -6,7 +6,6 @@ use std::collections::BTreeMap;
 const HEAD_BYTES: usize = 2_048;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Traffic {
     pub gets: u64,
     pub lists: u64,

@@ -122,7 +122,7 @@ async fn a_customers_events_leave_every_file_and_others_stay() {
         "erased 3 events\npurged 1 of 1 journals\nsenders' ids stay until 20",
     );
     assert!(!shop.has_on_disk(ANN) && shop.has_on_disk("bob@example.com"));
-    let refs = ops::audit::ref_of("header/slow-ann");
+    let refs = admin::audit::ref_of("header/slow-ann");
     let log = shop.dev.output();
     assert!(
         log.lines()

@@ -2,9 +2,9 @@
 
 use std::{fs, os::unix::fs::PermissionsExt as _};
 
+use admin::token::PAGE_FILE;
 use http::{Request, StatusCode};
 use http_body_util::Full;
-use ops::admin::token::PAGE_FILE;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use verify::sign;

@@ -91,7 +91,7 @@ pub(super) async fn each_needs_a_session_of_its_namespace(world: &World) {
     let of_bank = banker.session("bank", "resend").await;
     let of_shop = world.caller("token-resend").session("shop", "resend").await;
     // Whoever may list sessions learns their names.
-    let name = ops::kube::sessions::name_of(of_shop.as_bytes());
+    let name = admin::sessions::name_of(of_shop.as_bytes());
     for route in all_routes("shop", &world.dead_letter("shop").await) {
         for secret in ["", &"0".repeat(64), &of_bank, &name] {
             let answer = banker.ask(&route.line, secret, &route.body).await;

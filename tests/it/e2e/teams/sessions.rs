@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use admin::sessions::{self, Sessions, name_of};
 use base::{
     testing::clock::ManualClock,
     time::{Clock as _, SystemClock},
 };
 use cluster::User;
-use ops::kube::sessions::{self, Sessions, name_of};
 use serde_json::{Value, json};
 
 use super::world::World;

@@ -7,13 +7,14 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use admin::sessions::name_of;
 use axum::{Router, routing::post};
 use base::testing::provided;
 use cluster::{Options, RealCluster, Tool, User, find_tool, store::ENVIRONMENT};
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
 use kube::{Client, client::Body};
-use ops::kube::{client::from_kubeconfig, sessions::name_of};
+use ops::kube::client::from_kubeconfig;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

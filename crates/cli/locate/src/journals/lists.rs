@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ops::admin::journals::{JournalState, JournalStatus, StoreStatus};
+use admin::journals::{JournalState, JournalStatus, StoreStatus};
 
 /// What each gateway has answered to `GET /journals`. `None`: it has no store, or hasn't answered.
 #[derive(Debug)]

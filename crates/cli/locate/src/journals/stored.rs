@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::Lists;
 use crate::process::{Error, Transport};
-use ops::admin::journals::{NOT_SERVED, PATH};
+use admin::journals::{NOT_SERVED, PATH};
 
 /// Pause before a journal that has left its gateway is looked for again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -9,11 +9,9 @@ use tower::ServiceExt as _;
 
 use super::*;
 use crate::{fleet::FleetClient, session::Levels, teams_port};
+use admin::journals::{JournalRouters, JournalState, JournalStatus, Mount, StoreStatus};
 use api::session::Level;
-use ops::admin::{
-    events::ErrorResponse,
-    journals::{JournalRouters, JournalState, JournalStatus, Mount, StoreStatus},
-};
+use ops::admin_port::ErrorResponse;
 
 const PODS: [&str; 2] = ["gw-0", "gw-1"];
 

@@ -8,7 +8,7 @@ use http_body_util::Full;
 
 use super::{Error, parse_answer};
 use crate::{http as client, relay::PodRelay, teams_port::TeamsPort};
-use ops::admin::{
+use admin::{
     journals::{self, StoreStatus},
     token::Token,
 };

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use super::PROBE_TIMEOUT;
 use crate::http::ANSWER_LIMIT;
 use command::Failure;
-use ops::{admin::wire::Problem, kube::call};
+use ops::{admin_port::Problem, kube::call};
 
 /// Returns the `candidates`, which are in the order of their ordinals, up to the last whose Pod exists. One that is
 /// absent before it is being replaced, and still has its volume.

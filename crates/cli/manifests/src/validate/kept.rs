@@ -1,9 +1,9 @@
 //! Reads the lines of `zen-fabric history list --payloads` as events. Does no I/O.
 
 use super::trial::trial_event;
+use admin::history::KeptRequest;
 use api::Ingestor;
 use base::Event;
-use ops::admin::history::KeptRequest;
 
 /// An event of a history, with its id and its Ingestor's `namespace/name`.
 pub(super) struct KeptSample {

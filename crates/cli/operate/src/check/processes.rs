@@ -9,8 +9,8 @@ use super::{
     store,
 };
 use crate::{admin_pods, fleet::FleetClient, http as client, journals::Asked};
+use admin::journals;
 use command::{Environment, Failure, Streams, connection::ClusterAccess};
-use ops::admin::journals;
 
 const METRICS_PATH: &str = "/metrics";
 

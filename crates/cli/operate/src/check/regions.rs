@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Finding;
-use ops::admin::regions::Region;
+use admin::regions::Region;
 
 pub(super) const PATH: &str = "/regions";
 

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::Finding;
 use crate::journals::{Asked, Lists};
+use admin::journals::{JournalState, StoreStatus};
 use command::cluster::text_at;
-use ops::admin::journals::{JournalState, StoreStatus};
 
 /// An autoscaler's `StatefulSet`, and the number of Pods that it always keeps.
 #[derive(Debug)]
@@ -114,7 +114,7 @@ fn complaints(status: &StoreStatus) -> Vec<String> {
                 "sees that journal {name} is held by {}, but {why}",
                 journal.holder
             )),
-            JournalState::Restoring | JournalState::Unserved | _ => None,
+            JournalState::Restoring | JournalState::Unserved => None,
         }
     });
     let of_caches = status.set_aside.iter().map(|cache| {

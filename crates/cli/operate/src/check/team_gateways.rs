@@ -10,8 +10,8 @@ use crate::{
     journals::{Gateways, Lists, Silent},
     process::Client,
 };
+use admin::history::OBSERVATIONS;
 use command::Failure;
-use ops::admin::history::OBSERVATIONS;
 use resources::health::DetailedReport;
 
 /// Gateways answer from memory, but a journal may be on its way to another one.
@@ -106,8 +106,8 @@ fn is_reported(destination: &str, report: &DetailedReport) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use admin::journals::StoreStatus;
     use api::ingestor::ForwardTotals;
-    use ops::admin::journals::StoreStatus;
 
     #[test]
     fn a_team_learns_that_the_store_refuses() {

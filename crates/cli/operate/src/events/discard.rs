@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::parse_destination;
 use crate::{gateways::answer_of, process::Client, terminal::confirms};
+use admin::wire::{Discard, Discarded};
 use command::{Exit, Failure, Streams, output::Format};
-use ops::admin::wire::{Discard, Discarded};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {

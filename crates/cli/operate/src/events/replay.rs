@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::{by_gateway, destination_of, one_line, parse_destination};
 use crate::{gateways::answer_of, process::Client, terminal::count_events};
+use admin::wire::{BatchReplay, LetterName, Page, Replayed, Summary};
 use base::letter_kind::LetterKind;
 use command::{Exit, Failure, Streams, output::Format};
-use ops::admin::wire::{BatchReplay, LetterName, Page, Replayed, Summary};
 
 /// Number of dead letters that `--all` reads at once.
 const PAGE_SIZE: usize = 500;
@@ -178,7 +178,7 @@ impl Replay<'_, '_> {
             }
             Err(why) => {
                 writeln!(self.streams.err, "{id} not replayed: {}", one_line(&why))?;
-                if why != ops::admin::events::NotSelected::False.to_string() {
+                if why != admin::wire::NotSelected::False.to_string() {
                     self.exit = Exit::Failure;
                 }
             }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::events::one_line;
-use ops::admin::history::{Attempt, Delivery, KeptRequest, Outcome};
+use admin::history::{Attempt, Delivery, KeptRequest, Outcome};
 
 /// The table of `history list`. Rows are printed as they come, so the first event decides the widths.
 pub(super) struct Table {

@@ -8,8 +8,8 @@ use super::{
     notes::Notes,
 };
 use crate::{gateways::answer_of, process::Client};
+use admin::history::{KeptRequest, SearchRequest, Selection};
 use command::{Exit, Failure, Streams, output::Format};
-use ops::admin::history::{KeptRequest, SearchRequest, Selection};
 
 /// The events of one gateway that aren't printed yet.
 struct Source<'a> {

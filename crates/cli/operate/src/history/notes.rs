@@ -8,8 +8,8 @@ use std::{
 use jiff::Timestamp;
 
 use crate::{events::one_line, process::Client, terminal::count_events};
+use admin::history::Progress;
 use command::Streams;
-use ops::admin::history::Progress;
 
 /// Number of names that a note lists.
 const MAX_NAMES: usize = 3;

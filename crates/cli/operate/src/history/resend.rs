@@ -12,9 +12,9 @@ use crate::{
     process::{self, Client},
     terminal::{StatusLine, count_events},
 };
+use admin::history::{OBSERVATIONS, Outcome, ResendRequest, SearchRequest, Selection};
 use base::time::{Clock as _, SystemClock};
 use command::{Exit, Failure, Streams, output::Format};
-use ops::admin::history::{OBSERVATIONS, Outcome, ResendRequest, SearchRequest, Selection};
 
 /// Pause before a gateway whose queue is long is asked again.
 const WAIT: Duration = Duration::from_millis(100);

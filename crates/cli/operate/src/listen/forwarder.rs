@@ -12,6 +12,7 @@ use crate::{
     http::{Client, excerpt},
     send::{self, deliver::RequestTemplate, payload::plain_shape, sign::Scheme},
 };
+use admin::history::KeptRequest;
 use base::{
     Event,
     time::{Clock as _, SystemClock},
@@ -19,7 +20,6 @@ use base::{
 use command::{Failure, Streams, output::Format};
 use decide::forward;
 use delivery::shape::{Shape, Warning};
-use ops::admin::history::KeptRequest;
 
 /// Longest wait for the service's answer: it may stand at a breakpoint.
 const ANSWER_TIMEOUT: Duration = Duration::from_hours(1);

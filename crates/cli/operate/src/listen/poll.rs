@@ -8,8 +8,8 @@ use tokio::{
 };
 
 use crate::{process::Client, team::journal_name};
+use admin::history::{KeptRequest, LiveRequest};
 use command::Failure;
-use ops::admin::history::{KeptRequest, LiveRequest};
 
 /// Shortest time between two polls of a gateway.
 const POLL_EVERY: Duration = Duration::from_millis(200);

@@ -12,16 +12,16 @@ use crate::{
     gateway_views::lacks_route,
     process::{self, Client},
 };
+use admin::{
+    journals::{self, StoreStatus},
+    recovery::{ANNOUNCED_PATH, Phase, Progress, Request, Source, Step, config_map_name},
+};
 use base::{
     tasks::Tasks,
     time::{Clock as _, SystemClock},
 };
 use command::{Failure, cluster};
-use ops::{
-    admin::journals::{self, StoreStatus},
-    kube::failure::Failure as ApiFailure,
-    recovery::{ANNOUNCED_PATH, Phase, Progress, Request, Source, Step, config_map_name},
-};
+use ops::kube::failure::Failure as ApiFailure;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 

@@ -13,8 +13,8 @@ use crate::{
     journals::{Asked, Lists},
     terminal,
 };
+use admin::{gateway::Status, regions::Region};
 use command::{Environment, Exit, Failure, Streams, output::Format};
-use ops::admin::{gateway::Status, regions::Region};
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {

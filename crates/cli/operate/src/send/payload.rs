@@ -10,12 +10,12 @@ use uuid::Uuid;
 
 use super::{Args, deliver::RequestTemplate, sign::Scheme};
 use crate::senders::sample::Sample;
+use admin::history::KeptRequest;
 use api::destination::Http;
 use base::Event;
 use command::Failure;
 use decide::forward;
 use delivery::shape::Shape;
-use ops::admin::history::KeptRequest;
 
 pub(super) const FORM: &str = "application/x-www-form-urlencoded";
 

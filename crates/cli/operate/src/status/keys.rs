@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use ops::admin::journals::StoreStatus;
+use admin::journals::StoreStatus;
 
 fn key_ids(store: &StoreStatus) -> Vec<&str> {
     store.keys.iter().map(|key| key.id.as_str()).collect()
@@ -54,7 +54,7 @@ fn describe_need(stores: &[&StoreStatus], id: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ops::admin::journals::ExternalStoreStatus;
+    use admin::journals::ExternalStoreStatus;
     use serde_json::json;
 
     use super::*;

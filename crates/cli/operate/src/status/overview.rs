@@ -9,8 +9,8 @@ use crate::{
     journals::{Asked, LOCAL_SUFFIX, Lists},
     terminal::{or_dash, table},
 };
+use admin::{gateway::Status, journals::StoreStatus};
 use api::ingestor::Waiting;
-use ops::admin::{gateway::Status, journals::StoreStatus};
 use resources::health::ObjectProblem;
 
 /// Number of problems in the text, so that the gateways stay on the screen.

@@ -13,6 +13,7 @@ use crate::{
     fleet::{FleetClient, list_ingestors},
     replicas::ReplicaFlags,
 };
+use admin::gateway::Status;
 use api::ingestor::Waiting;
 use base::time::{Clock as _, SystemClock};
 use command::{
@@ -20,7 +21,6 @@ use command::{
     connection::{ClusterAccess, ClusterFlags},
     dev_cluster::{TrialCluster, embedded_api_flags},
 };
-use ops::admin::gateway::Status;
 use resources::health::ObjectProblem;
 
 /// The processes' answers must not wait long for an API server that is down.

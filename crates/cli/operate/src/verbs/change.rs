@@ -22,13 +22,13 @@ use crate::{
     session::Levels,
     terminal::{confirms, count_events},
 };
+use admin::{
+    history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
+    undelivered::{ChangeRequest, ChangeResult, MAX_IDS},
+    wire::LetterName,
+};
 use api::session::Level;
 use command::{Environment, Exit, Failure, Streams};
-use ops::{
-    admin::history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
-    admin::wire::LetterName,
-    undelivered::{ChangeRequest, ChangeResult, MAX_IDS},
-};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verb {

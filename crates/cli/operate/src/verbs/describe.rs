@@ -2,8 +2,8 @@
 
 use super::{ObjectFlags, find::Finder, last_refusal};
 use crate::{history::describe::describe, namespace::NamespaceFlags, session::Levels};
+use admin::{audit::ref_of, history::KeptRequest};
 use command::{Environment, Exit, Failure, Streams, output::Format};
-use ops::{admin::history::KeptRequest, audit::ref_of};
 
 /// The arguments of `zen-fabric describe`.
 #[derive(clap::Args, Debug)]
@@ -20,7 +20,7 @@ enum Kind {
     #[command(alias = "events")]
     Event {
         /// Any id of the event: the sender's, a webhook-id, a request id, or that of a dead letter or the history
-        #[arg(value_parser = ops::search_terms::parse_event_id)]
+        #[arg(value_parser = admin::search_terms::parse_event_id)]
         id: String,
         #[command(flatten)]
         objects: ObjectFlags,

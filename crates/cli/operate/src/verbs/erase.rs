@@ -34,13 +34,13 @@ use crate::{
     session::Levels,
     terminal::{confirms, count_events},
 };
+use admin::{
+    erasure::CoverageRequest,
+    history::{OBSERVATIONS, Outcome, Selection},
+};
 use api::session::Level;
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, cluster, output::Format};
-use ops::{
-    admin::history::{OBSERVATIONS, Outcome, Selection},
-    erasure::CoverageRequest,
-};
 
 const LEVELS: Levels = Levels::exactly(Level::Erase);
 
@@ -49,7 +49,7 @@ const LEVELS: Levels = Levels::exactly(Level::Erase);
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
 pub struct Args {
     /// Any id of an event, such as the sender's. It chooses all events of one Ingestor that have the same sender's id
-    #[arg(value_name = "ID", value_parser = ops::search_terms::parse_event_id)]
+    #[arg(value_name = "ID", value_parser = admin::search_terms::parse_event_id)]
     #[arg(conflicts_with_all = ["all_namespaces", "since", "until", "condition", "contains", "failed", "waiting"])]
     ids: Vec<String>,
     /// Erase in all namespaces, and so for publishers and their subscribers

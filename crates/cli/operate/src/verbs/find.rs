@@ -17,11 +17,11 @@ use crate::{
     process::{Client, Error},
     session::Levels,
 };
-use command::{Environment, Exit, Failure, Streams};
-use ops::{
-    admin::history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
+use admin::{
+    history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
     search_terms::TypeFilter,
 };
+use command::{Environment, Exit, Failure, Streams};
 
 /// In this order, an event that fails between the two searches is found twice, and not missed.
 pub(super) const UNDELIVERED: [Outcome; 2] = [Outcome::Waiting, Outcome::Failed];

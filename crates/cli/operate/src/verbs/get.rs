@@ -23,10 +23,10 @@ use crate::{
     namespace::{Namespace, NamespaceFlags},
     session::Levels,
 };
+use admin::history::{KeptRequest, Outcome};
 use api::session::Level;
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, connection::split_kind};
-use ops::admin::history::{KeptRequest, Outcome};
 
 /// Shortest pause between two searches of `--watch`. After a slow one it is four times as long as that took.
 const WATCH_PAUSE: Duration = Duration::from_secs(2);

@@ -11,11 +11,11 @@ use crate::{
     process::{Client, Error},
     terminal::StatusLine,
 };
-use command::{Failure, Streams};
-use ops::{
-    admin::history::{KeptRequest, SearchRequest},
+use admin::{
     histories::{self, FirstPage, MAX_INGESTORS},
+    history::{KeptRequest, SearchRequest},
 };
+use command::{Failure, Streams};
 
 /// One Ingestor's history in one journal.
 #[derive(Clone)]

@@ -7,11 +7,11 @@ use jiff::Timestamp;
 
 use super::find::{Finder, Query};
 use crate::process::Client;
-use command::{Failure, Streams};
-use ops::{
-    admin::history::{KeptRequest, Outcome},
+use admin::{
+    history::{KeptRequest, Outcome},
     undelivered::ListRequest,
 };
+use command::{Failure, Streams};
 
 /// Number of dead letters that are asked for beyond a limit, so that one answer mostly settles its last millisecond.
 const SPARE_LETTERS: usize = 32;

@@ -12,9 +12,10 @@ use crate::{
     process::Client,
     session::Levels,
 };
+use admin::last_refusals::ShownRefusal;
 use api::{Destination, names::is_subdomain, session::Level};
 use command::{Environment, Exit, Failure, Streams, output::Format};
-use ops::{kube::call, last_refusals::ShownRefusal};
+use ops::kube::call;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {

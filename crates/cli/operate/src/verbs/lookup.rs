@@ -11,14 +11,12 @@ use super::{
     name_of,
 };
 use crate::{events::one_line, terminal::table};
-use command::{Failure, Streams};
-use ops::{
-    admin::{
-        history::{KeptRequest, Outcome},
-        wire::{LetterName, parse_record_id},
-    },
+use admin::{
+    history::{KeptRequest, Outcome},
     undelivered::senders_id,
+    wire::{LetterName, parse_record_id},
 };
+use command::{Failure, Streams};
 
 /// Limit for the ids of one request, which may have 256 KiB.
 const MAX_ID_BYTES: usize = 128 << 10;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use jiff::Timestamp;
 
 use crate::journals::LOCAL_SUFFIX;
-use ops::admin::history::{Delivery, KeptRequest, Outcome};
+use admin::history::{Delivery, KeptRequest, Outcome};
 
 /// Identifies an event in a journal. Its copies, replays and resends all have the same key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

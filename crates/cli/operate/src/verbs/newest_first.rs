@@ -8,8 +8,8 @@ use super::{
     merged::MergedEvents,
     print::Printer,
 };
+use admin::history::KeptRequest;
 use command::{Failure, Streams};
-use ops::admin::history::KeptRequest;
 
 /// Time by which a history may have an event behind an older one.
 const DISORDER: Duration = Duration::from_secs(2);

@@ -9,13 +9,13 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::{change::Verb, name_of};
+use admin::{
+    history::{Delivery, KeptRequest, OBSERVATIONS, Outcome},
+    undelivered::senders_id,
+    wire::LetterName,
+};
 use api::destination::DestinationReason;
 use decide::forward::owed::TeamState;
-use ops::{
-    admin::history::{Delivery, KeptRequest, OBSERVATIONS, Outcome},
-    admin::wire::LetterName,
-    undelivered::senders_id,
-};
 
 /// State of a dead letter on which its entry's `when` has given no answer.
 pub(super) const WITHHELD: &str = "withheld";

@@ -6,12 +6,12 @@ use jiff::Timestamp;
 
 use super::{name_of, plan::is_cancelled};
 use crate::{events::one_line, terminal::or_dash};
-use base::time::{Clock as _, SystemClock};
-use command::{Failure, Streams, output::table_with};
-use ops::{
-    admin::history::{Delivery, KeptRequest},
+use admin::{
+    history::{Delivery, KeptRequest},
     undelivered::senders_id,
 };
+use base::time::{Clock as _, SystemClock};
+use command::{Failure, Streams, output::table_with};
 
 const COLUMNS: [&str; 12] = [
     "NAMESPACE",

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use admin::{audit::Access, history::Selection, token::PAGE_FILE, wire::LetterName};
 use axum::{
     Json,
     extract::State,
@@ -9,12 +10,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use base::Record;
-use history::{KeptEvent, OFF_MESSAGE, Refusal};
-use ops::{
-    admin::{history::Selection, token::PAGE_FILE, wire::LetterName},
-    audit::Access,
-    recent::Entry,
-};
+use history::{KeptEvent, OFF_MESSAGE, Refusal, recent::Entry};
 use serde::{Deserialize, Serialize};
 
 use super::{MAX_MAPPING_BYTES, PageServer, json_in_background};

@@ -5,11 +5,10 @@ use std::{collections::HashMap, time::Duration};
 use parking_lot::Mutex;
 
 use super::route::{Call, Done, Object, Route};
+use admin::{audit::Access, erasure::PurgeRequest, undelivered::ListRequest};
 use api::session::Level;
 use base::Millis;
-use ops::{
-    admin::events::ErrorResponse, audit::Access, erasure::PurgeRequest, undelivered::ListRequest,
-};
+use ops::admin_port::ErrorResponse;
 
 /// The life of a session. A listener with the admin token is logged again after that time.
 const LISTENER_LOGGED_FOR: Duration = Duration::from_mins(5);

@@ -15,13 +15,11 @@ use axum::{
 };
 
 use super::{Callers, bad_request, route::parse_path};
-use ops::{
-    admin::{
-        events::ErrorResponse,
-        journals::{JournalRouters, PATH, StoreSource, StoreStatus},
-    },
-    kube::sessions::Sessions,
+use admin::{
+    journals::{JournalRouters, PATH, StoreSource, StoreStatus},
+    sessions::Sessions,
 };
+use ops::admin_port::ErrorResponse;
 
 type Parameters = HashMap<String, String>;
 

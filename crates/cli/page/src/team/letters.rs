@@ -7,13 +7,12 @@ use super::{
     TeamServer, bad_request,
     route::{Call, Done, Route},
 };
-use ops::{
-    admin::{
-        events::{ErrorResponse, NotSelected, ReplayOptions},
-        wire::{BatchReplay, LetterName},
-    },
+use admin::{
     audit::{Access, Refs},
+    wire::{BatchReplay, LetterName, NotSelected},
 };
+use history::dead_letters::ReplayOptions;
+use ops::admin_port::ErrorResponse;
 
 impl Call {
     pub(super) async fn list_letters(&self, server: &TeamServer) -> Result<Done, ErrorResponse> {

@@ -10,7 +10,7 @@ use base::{
     locks::NamespaceLocks,
     pool::{self, FairPool},
 };
-use ops::admin::events::ErrorResponse;
+use ops::admin_port::ErrorResponse;
 
 /// A command has one request in flight at each gateway, so this serves 64 people of one team at once.
 const MAX_REQUESTS: u32 = 128;

@@ -8,11 +8,9 @@ use super::{
     TeamServer, bad_request,
     route::{Call, Done},
 };
+use admin::history::{LiveAnswer, LiveRequest};
 use history::{History, KeptEvent};
-use ops::admin::{
-    events::ErrorResponse,
-    history::{LiveAnswer, LiveRequest},
-};
+use ops::admin_port::ErrorResponse;
 
 /// Longest wait for an event. Both ports end a request after 10 s.
 const MAX_WAIT: Duration = Duration::from_secs(8);

@@ -11,21 +11,18 @@ use axum::{
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{TeamServer, bad_request};
-use api::{names::is_subdomain, session::Level};
-use base::with_names;
-use history::History;
-use ops::{
-    admin::{
-        events::ErrorResponse,
-        history::{KeptRequest, ResendRequest, SearchRequest},
-        wire::LetterName,
-    },
+use admin::{
     audit::Refs,
     histories::FirstPage,
-    kube::sessions::Scope,
+    history::{KeptRequest, ResendRequest, SearchRequest},
     last_refusals::RefusalList,
-    recent::Recent,
+    sessions::Scope,
+    wire::LetterName,
 };
+use api::{names::is_subdomain, session::Level};
+use base::with_names;
+use history::{History, recent::Recent};
+use ops::admin_port::ErrorResponse;
 
 with_names! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]

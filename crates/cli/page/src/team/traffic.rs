@@ -11,7 +11,7 @@ use super::{
 };
 use crate::traffic::{Range, Sample};
 use base::IngestorUid;
-use ops::admin::events::ErrorResponse;
+use ops::admin_port::ErrorResponse;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(10);
 

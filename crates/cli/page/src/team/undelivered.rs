@@ -4,12 +4,12 @@ use super::{
     TeamServer,
     route::{Call, Done, Route},
 };
-use history::{Refusal, Undelivered};
-use ops::{
-    admin::events::ErrorResponse,
+use admin::{
     erasure::{CoverageRequest, EraseRequest},
     undelivered::ChangeResult,
 };
+use history::{Refusal, Undelivered};
+use ops::admin_port::ErrorResponse;
 
 impl Call {
     pub(super) async fn coverage(&self, server: &TeamServer) -> Result<Done, ErrorResponse> {

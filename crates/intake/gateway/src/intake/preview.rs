@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::journals::OpenJournal;
 use base::{Event, QueueId, Record, RecordId};
-use ops::recent::RecentEvent;
+use history::recent::RecentEvent;
 
 /// Copies of an event, which wait until the journal has it.
 pub(super) struct Preview {

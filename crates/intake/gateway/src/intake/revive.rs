@@ -7,8 +7,8 @@ use tracing::{info, warn};
 use super::deliver::StoreOutcome;
 use crate::journals::OpenJournal;
 use base::{LetterId, Origin, SpecDigest, letter_kind::LetterKind};
+use history::dead_letters::{Judge, event_to_retry, replay_event};
 use journal::{AppendError, DeadLetter, EarlierDelivery, wal::COMMIT_SHARE_BYTES};
-use ops::admin::events::{Judge, event_to_retry, replay_event};
 use reports::facts::FactSource as _;
 
 /// Maximum number of dead letters that are replayed one by one. Each takes as much room in the journal as the whole
@@ -45,7 +45,7 @@ impl OpenJournal {
             let force = false;
             match self.dead_letters.replay(event, force).await {
                 Ok(_) => info!(
-                    event = ops::audit::ref_of(&earlier.event_id),
+                    event = admin::audit::ref_of(&earlier.event_id),
                     "a sender has repeated an event, so its dead letter is sent again"
                 ),
                 // The same delivery came twice at once.
@@ -112,7 +112,7 @@ impl OpenJournal {
             return Ok(StoreOutcome::Repeated(earlier));
         };
         info!(
-            event = ops::audit::ref_of(&earlier.event_id),
+            event = admin::audit::ref_of(&earlier.event_id),
             "a delivery that had ended as a dead letter is processed again"
         );
         Ok(StoreOutcome::Stored(record, earlier.event_id))

@@ -6,13 +6,11 @@ use prometheus::{PullingGauge, Registry};
 
 use super::StoredJournals;
 use crate::own_journal_name;
-use journal::{port::Log as _, wal::Wal};
-use ops::{
-    admin::journals::{
-        JournalState, JournalStatus, KeyStatus, SetAsideCache, StoreStatus, TakeoverStatus,
-    },
-    metrics::to_f64,
+use admin::journals::{
+    JournalState, JournalStatus, KeyStatus, SetAsideCache, StoreStatus, TakeoverStatus,
 };
+use journal::{port::Log as _, wal::Wal};
+use ops::metrics::to_f64;
 
 impl StoredJournals {
     pub fn status(&self) -> StoreStatus {

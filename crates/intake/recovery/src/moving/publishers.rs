@@ -8,13 +8,13 @@ use crate::{
     plan::{self, Planner, Stay},
     shared::{SharedQueues, Targets, Team},
 };
+use admin::recovery::{QueueProgress, Source};
 use base::{LogId, Position};
 use fan_out::{Name, RECEIVER_NAME, Roster};
 use journal::{
     SubscriptionError,
     port::{Endpoints as _, Letters as _, Log as _},
 };
-use ops::recovery::{QueueProgress, Source};
 
 /// By Destination and journal.
 type Rosters = BTreeMap<Name, BTreeMap<LogId, Roster>>;

@@ -1,5 +1,5 @@
 use super::*;
-use ops::recovery::Step;
+use admin::recovery::Step;
 
 /// Returns the queue `billing` of an Ingestor that is written `NAMESPACE:NAMESPACE-UID/NAME:UID`.
 fn queue(ingestor: &str, regions: &[&str]) -> Queue {

@@ -64,7 +64,6 @@ pub enum Cause {
 /// The state of an event for one team. Of two at the same time, the later one in this list counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum TeamState {
     Unsure,
     Owed,

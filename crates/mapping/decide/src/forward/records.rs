@@ -14,7 +14,6 @@ const WRITE_BYTES: usize = 64 << 20;
 
 /// How an event has reached its Ingestor.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Arrival<'a> {
     /// From a sender, with the `X-Request-Id` of the response.
     Request(Option<&'a str>),
@@ -22,7 +21,6 @@ pub enum Arrival<'a> {
 }
 
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct EventRecords {
     /// The Ingestor's own record, the withheld copies, and the others in the order of their queues, so that of the
     /// history is the last.

@@ -15,7 +15,6 @@ const ALL_REGIONS: &str = "*";
 /// Earlier releases ignore these fields, and a spec with the defaults has the text that they write.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct StoredPolicy {
     #[serde(skip_serializing_if = "Not::not")]
     pub ordered: bool,

@@ -69,7 +69,6 @@ pub struct Kafka {
 /// A compression of Kafka's batches.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub enum Compression {
     /// Batches are sent as they are.
     None,

@@ -123,7 +123,6 @@ pub struct Http {
 
 /// Whether gateways slow down for a service that times out or refuses requests. Default: `Adaptive`.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Pace {
     /// After failures, each gateway finds out how much the service can take, and holds events that break connections.
     Adaptive,
@@ -133,7 +132,6 @@ pub enum Pace {
 
 /// The failures after which an event is sent again.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum RetryOn {
     /// Every failure, except the status codes of `giveUpOn`.
     AnyFailure,
@@ -148,7 +146,6 @@ pub enum RetryOn {
     rule("has(self.rate) || has(self.concurrency)", "set rate, concurrency, or both"),
     rule("!has(self.period) || has(self.rate)", "period is the time for rate: set that, or remove period"),
 ]))]
-#[non_exhaustive]
 pub struct RateLimit {
     /// Maximum number of requests in `period`. They are spread evenly over it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -175,7 +172,6 @@ pub struct RateLimit {
     "[has(self.value), has(self.secretRef), has(self.expression)].filter(x, x).size() == 1",
     "exactly one must be set: value, secretRef or expression",
 )]))]
-#[non_exhaustive]
 pub struct RequestHeader {
     /// Name of the header. It can't be one that forwarding removes, such as `host` or `x-forwarded-for`.
     #[schemars(length(min = 1, max = 128), regex(pattern = TOKEN))]
@@ -200,7 +196,6 @@ pub struct RequestHeader {
     "!has(self.tls) || self.url.startsWith('https://')",
     "oauth2.tls needs a token url that begins with https://",
 )]))]
-#[non_exhaustive]
 pub struct OAuth2 {
     /// URL of the token endpoint. A host with a private address needs the same permission as that of `http.url`.
     #[schemars(length(min = 1, max = MAX_URL), regex(pattern = URL_PATTERN))]

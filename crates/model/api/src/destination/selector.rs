@@ -40,7 +40,6 @@ const NO_TERMS: &str = "has no terms, which would admit every namespace: add one
         NO_TERMS,
     ),
 ]))]
-#[non_exhaustive]
 pub struct NamespaceSelector {
     /// Labels that the Namespace must have, with these values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -61,7 +60,6 @@ pub struct NamespaceSelector {
     "(self.operator == 'In' || self.operator == 'NotIn') == (has(self.values) && self.values.size() > 0)",
     "In and NotIn need values, and Exists and DoesNotExist take none",
 )]))]
-#[non_exhaustive]
 pub struct LabelRequirement {
     /// Key of the label.
     #[schemars(length(min = 1, max = LABEL_KEY))]
@@ -80,7 +78,6 @@ pub struct LabelRequirement {
 
 /// Relation of a label to the values of a requirement.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum LabelOperator {
     /// The label has one of the values.
     In,

@@ -38,7 +38,6 @@ const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
     "!has(oldSelf.namespaceSelector) || dyn(oldSelf.namespaceSelector).size() == 0 || !has(self.namespaceSelector) || dyn(self.namespaceSelector).size() > 0 || has(self.allNamespaces) && self.allNamespaces",
     "this update removes all terms of namespaceSelector, which would admit every namespace: keep a term, or confirm it with `allNamespaces: true`",
 )]))]
-#[non_exhaustive]
 pub struct Subscribers {
     /// Names of namespaces that are admitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -62,7 +61,6 @@ pub struct Subscribers {
 
 /// A subscriber that was `Ready`, and isn't now.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct AwaySubscriber {
     /// `namespace/name` of the Ingestor.
     #[schemars(length(max = LABEL + 1 + SUBDOMAIN))]

@@ -27,7 +27,6 @@ use crate::schema::{TOKEN, rule};
         "status must be 200, or without echo 204",
     ),
 ]))]
-#[non_exhaustive]
 pub struct Challenge {
     /// Method of the request. A `POST` must pass `auth`, and the others needn't.
     #[serde(default)]
@@ -51,7 +50,6 @@ pub struct Challenge {
 /// HTTP method of a challenge.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "UPPERCASE")]
-#[non_exhaustive]
 pub enum ChallengeMethod {
     /// `POST`, the default.
     #[default]
@@ -68,7 +66,6 @@ pub enum ChallengeMethod {
     "has(self.header) != has(self.field)",
     "set either header or field",
 )]))]
-#[non_exhaustive]
 pub struct ChallengeCondition {
     /// Name of a header.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,7 +86,6 @@ pub struct ChallengeCondition {
     "has(self.query) != has(self.field)",
     "set either query or field",
 )]))]
-#[non_exhaustive]
 pub struct ChallengeEcho {
     /// Name of a parameter of the URL's query.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -85,7 +85,6 @@ pub struct Forward {
 
 /// Policy for the backlog of a Destination that doesn't keep up.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum WhenFull {
     /// No event is lost: once the Ingestor's share is full, senders get 429.
     Refuse,

@@ -15,7 +15,6 @@ pub const DELIVERY_FAILING: &str = "delivery_failing";
 /// A time in which the deliveries to one Destination fail.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Incident {
     /// Name of the Destination.
     #[schemars(length(min = 1, max = SUBDOMAIN))]
@@ -50,7 +49,6 @@ pub struct Incident {
 
 /// How far an incident has been reported.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum IncidentPhase {
     /// The entry has been behind for less than `failingAfter`.
     #[default]

@@ -21,7 +21,6 @@ pub const IDS_FORGOTTEN: &str = "IdsForgotten";
 /// Dead letters that gateways have deleted before anybody handled them: for lack of room, or at `--journal-letter-age`.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct EvictedDeadLetters {
     /// Number of these dead letters.
     #[schemars(range(min = 1, max = SAFE_INTEGER))]

@@ -12,7 +12,6 @@ pub const JOURNALS_IN_STATUS: usize = 64;
 /// Events of an Ingestor in one gateway's journal, as of the gateway's last answer.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct JournalCounts {
     /// Id of the journal, or `earlier` for the sum of the journals that are no longer listed.
     #[schemars(length(min = 1, max = 16))]
@@ -53,7 +52,6 @@ pub struct JournalCounts {
 /// Events that one journal has queued for one Destination.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct QueueCounts {
     /// Name of the Destination.
     #[schemars(length(min = 1, max = SUBDOMAIN))]

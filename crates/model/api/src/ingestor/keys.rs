@@ -346,7 +346,6 @@ const fn default_notification_age_seconds() -> u32 {
     "has(self.allowUnsignedBody) && self.allowUnsignedBody",
     "PayPal signs only a CRC-32 of the body, which another body can match: set allowUnsignedBody: true",
 )]))]
-#[non_exhaustive]
 pub struct PaypalAuth {
     /// The id that PayPal has given the webhook.
     #[schemars(length(min = 1, max = 64), regex(pattern = "^[-_A-Za-z0-9]+$"))]

@@ -64,7 +64,6 @@ pub struct Placement {
 /// The Destination whose health decides which region gets new events.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Failover {
     /// Name of an entry of `output.destinations`. It also counts as down while the Destination is missing or paused.
     #[schemars(length(min = 1, max = SUBDOMAIN), regex(pattern = DNS_SUBDOMAIN))]

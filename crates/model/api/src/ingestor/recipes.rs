@@ -146,7 +146,6 @@ pub struct HmacAuth {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = template_rules("has(self.timestampHeader)")))]
-#[non_exhaustive]
 pub struct PublicKeyAuth {
     /// Public keys of the sender: a JWKS, PEM, or in a `ConfigMap` or Secret also hexadecimal or base64.
     pub keys: KeySource,
@@ -192,7 +191,6 @@ pub struct PublicKeyAuth {
 
 /// Algorithm of a signature by a private key.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PublicKeyAlgorithm {
     /// Ed25519.
     #[default]
@@ -206,7 +204,6 @@ pub enum PublicKeyAlgorithm {
 /// Format of a signed time.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum TimestampFormat {
     /// Unix seconds.
     Seconds,
@@ -221,7 +218,6 @@ pub enum TimestampFormat {
 
 /// Text between the values in a header.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Separator {
     /// A comma.
     #[serde(rename = ",")]
@@ -237,7 +233,6 @@ pub enum Separator {
 /// Form of a shared key in its Secret.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum KeyEncoding {
     /// The text is the key.
     Text,

@@ -11,7 +11,6 @@ pub const REPEAT_ID: usize = 256;
 /// Requests that were acknowledged and dropped, because their id had been accepted before.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct DroppedRepeats {
     /// Number of repeats that the running gateways have counted since they started. It falls when a gateway restarts.
     #[schemars(range(min = 0, max = SAFE_INTEGER))]

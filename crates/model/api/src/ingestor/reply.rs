@@ -9,7 +9,6 @@ pub const FALLBACK_BYTES: usize = 4_096;
 /// Passes the service's 2xx response on to the sender.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Reply {
     /// Response with the status 200 for a sender that can't get the service's own, as when that is late. Default: a late service gives the sender 503.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -19,7 +18,6 @@ pub struct Reply {
 /// A fixed response.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
-#[non_exhaustive]
 pub struct Fallback {
     /// Media type of the body.
     #[schemars(extend("enum" = ["application/json", "text/xml", "text/plain"]))]
@@ -42,7 +40,6 @@ base::with_names! {
     /// Says whether a sender has got the service's response.
     #[derive(Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
     #[serde(rename_all = "lowercase")]
-    #[non_exhaustive]
     pub enum ReplyResult: as_str {
         /// It has.
         Passed = "passed",

@@ -28,7 +28,6 @@ pub mod subscription_reasons {
 /// A Destination with `subscribers`, from which the Ingestor gets its events.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct Subscription {
     /// Namespace of the Destination.
     #[schemars(length(min = 1, max = LABEL), regex(pattern = DNS_LABEL))]

@@ -7,10 +7,10 @@ use crate::{
     attempts::{EventKey, key_of},
     deliveries::is_shared,
 };
+use admin::history::{Delivery, Outcome, ResendRequest};
 use api::names::is_subdomain;
 use base::{IngestorUid, RecordId};
 use decide::forward::owed::{Debt, TeamState};
-use ops::admin::history::{Delivery, Outcome, ResendRequest};
 
 /// For whom one event is copied.
 pub(super) struct Recipients {

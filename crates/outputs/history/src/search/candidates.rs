@@ -3,9 +3,9 @@
 use std::ops::RangeInclusive;
 
 use crate::History;
+use admin::history::{OBSERVATIONS, Outcome};
 use api::DecisionSpec;
 use base::{IngestorUid, Millis, QueueId};
-use ops::admin::history::{OBSERVATIONS, Outcome};
 
 /// Number of waiting events beyond which all events are candidates. Their times take 8 MiB.
 const MAX_WAITING: usize = 1 << 20;

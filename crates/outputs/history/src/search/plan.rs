@@ -10,9 +10,9 @@ use crate::{
     store::{CompanionView, FileView, Folder, Reuse, StoredSummary},
     summary::{AttemptHints, FileSummary, Hash, Hashes, Stripe, failed_in},
 };
+use admin::search_terms::TypeFilter;
 use base::{Millis, Position, planted};
 use delivery::attempts::stored_event_id;
-use ops::search_terms::TypeFilter;
 
 /// A file that may have events of the search.
 pub(super) struct Planned<'a> {

@@ -12,20 +12,19 @@ use super::{TIME_SLICE, Undelivered};
 use crate::{
     Refusal,
     changes::{Action, Remark},
+    dead_letters::ReplayOptions,
     search::MAX_BYTES,
+};
+use admin::{
+    audit::Access,
+    queue_requests::QueueAction,
+    undelivered::{ChangeAnswer, ChangeRequest, ChangeResult, MAX_IDS},
+    wire::{LetterName, parse_record_id},
 };
 use api::destination::DestinationReason;
 use base::{Letter, Position, QueueId, RecordId};
 use journal::{DeadLetter, SubscriptionError};
-use ops::{
-    admin::{
-        events::{ErrorResponse, ReplayOptions},
-        wire::{LetterName, parse_record_id},
-    },
-    audit::Access,
-    queue_requests::QueueAction,
-    undelivered::{ChangeAnswer, ChangeRequest, ChangeResult, MAX_IDS},
-};
+use ops::admin_port::ErrorResponse;
 
 /// Number of dead letters that are replayed together, and so share a sync.
 const LETTER_GROUP: usize = 128;

@@ -15,16 +15,15 @@ use futures::future::try_join_all;
 use tokio::time::timeout;
 
 use super::{TIME_SLICE, Undelivered, read::destination_of};
-use crate::{Refusal, erasure::Erasure, event::to_timestamp, store::FilePlace};
+use crate::{Refusal, erasure::Erasure, event::to_timestamp, recent::Recent, store::FilePlace};
+use admin::{
+    audit::Access,
+    erasure::{EraseAnswer, EraseRequest, EventName, MAX_EVENTS, OpenDelivery},
+    undelivered::ListRequest,
+};
 use api::names::is_subdomain;
 use base::{IngestorUid, Millis, Position, QueueId, planted};
 use journal::erasure::ErasableLog;
-use ops::{
-    audit::Access,
-    erasure::{EraseAnswer, EraseRequest, EventName, MAX_EVENTS, OpenDelivery},
-    recent::Recent,
-    undelivered::ListRequest,
-};
 
 /// Longest wait for the namespace's resends and fan-outs, which wait for the erasure meanwhile.
 const MAX_LOCK_WAIT: Duration = Duration::from_secs(3);

@@ -8,23 +8,21 @@ use std::{
 use super::{Candidate, TIME_SLICE, Undelivered};
 use crate::{
     KeptEvent, Refusal,
+    dead_letters::Events,
     filter::Filter,
     search::{MAX_BYTES, MAX_EVENTS},
+};
+use admin::{
+    history::{Delivery, OBSERVATIONS, Outcome},
+    sessions::Scope,
+    undelivered::ListRequest,
+    wire::LetterName,
 };
 use base::{Event, IngestorUid, LetterId, Millis, Position, QueueId, RecordId};
 use decide::forward::{
     WEBHOOK_ID_HEADER, header,
     owed::{OWED_HEADER, debts_of},
     query_of_copy,
-};
-use ops::{
-    admin::{
-        events::Events,
-        history::{Delivery, OBSERVATIONS, Outcome},
-        wire::LetterName,
-    },
-    kube::sessions::Scope,
-    undelivered::ListRequest,
 };
 
 /// Number of waiting events that one request looks up in the journal's index, without yielding.

@@ -12,8 +12,9 @@ use super::{
     window::Windows,
 };
 use crate::pool::FairPool;
+use admin::last_refusals::LastRefusals;
 use base::{locks::FairLock, tasks::Tasks};
-use ops::{last_refusals::LastRefusals, threads::Threads};
+use ops::threads::Threads;
 
 /// Most threads for queues. Gateways have no CPU limit, so they count all CPUs of a large node.
 const MAX_QUEUE_THREADS: usize = 4;

@@ -40,12 +40,12 @@ use self::{
     steps::{Queue, Step},
 };
 use super::{EntryOrder, Shared, link::QueueLink, receiver::Receiver};
+use admin::queue_requests::{Inbox, QueueAction, QueueAnswer, QueueRequest};
 use base::{Position, wait::sleep_until};
 use delivery::{
     pace::Outcome,
     schedule::{Attempt, AttemptEnd, Limits, Schedule},
 };
-use ops::queue_requests::{Inbox, QueueAction, QueueAnswer, QueueRequest};
 use reports::facts::ForwardProblem;
 
 /// Wait after the journal has failed, or has had no room for a dead letter.

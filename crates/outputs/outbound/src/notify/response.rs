@@ -11,9 +11,9 @@ use crate::{
     stated_time::retry_after,
     target::{Target, errors::not_sent},
 };
+use admin::last_refusals::Refusal;
 use api::destination::DestinationReason;
 use base::{Millis, quote::Quote};
-use ops::last_refusals::Refusal;
 use reports::outgoing::{Answer, NotSent};
 
 const NO_INCOMING_WEBHOOK: &str = "but hasn't posted the message. The Secret needs the URL of an Incoming Webhook, such as https://hooks.slack.com/services/…";

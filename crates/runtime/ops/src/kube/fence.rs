@@ -20,7 +20,7 @@ pub const POLICY: &str = "zen-fabric-fence";
 pub const APPROVAL: &str = "zen-fabric-approval";
 
 /// Time after its creation from which the API server surely applies an admission policy. One second was measured.
-pub(super) const ACTIVATION_DELAY: Duration = Duration::from_secs(10);
+pub const ACTIVATION_DELAY: Duration = Duration::from_secs(10);
 
 /// Plural names of the two kinds that an admission policy needs: the policy itself and its binding.
 pub const KINDS: [&str; 2] = [
@@ -95,7 +95,7 @@ async fn supports_policies(client: &Client) -> Result<bool, Failure> {
 }
 
 /// Reads `path/name` from the API of admission policies. Returns `None` for a 404.
-pub(super) async fn get_optional<T: DeserializeOwned>(
+pub async fn get_optional<T: DeserializeOwned>(
     client: &Client,
     path: &str,
     name: &str,

@@ -210,10 +210,11 @@ async fn flush_exports_spans() {
 #[test]
 fn only_a_filter_that_names_the_audit_trail_ends_it() {
     let has_line = |filter| {
-        let access = crate::audit::Access::before_change("ann", "erase");
-        logged(LogFormat::Human, filter, || {
-            access.log_count("shop", None, 1)
-        })
+        logged(
+            LogFormat::Human,
+            filter,
+            || tracing::info!(target: AUDIT_TARGET, "access to events"),
+        )
         .contains("access to events")
     };
     for filter in [

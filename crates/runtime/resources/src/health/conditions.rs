@@ -87,7 +87,6 @@ pub struct ObjectSummary {
 /// A Destination for which an Ingestor's events wait.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-#[non_exhaustive]
 pub struct HinderedEntry {
     pub name: String,
     pub reason: Option<String>,

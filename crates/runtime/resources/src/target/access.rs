@@ -10,7 +10,6 @@ use ops::kube::{
 
 /// The objects of a kind on which a verb is allowed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Access {
     None,
     /// A grant names single objects, or may exist in single namespaces.

@@ -17,7 +17,6 @@ const STEP_BYTES: u64 = 1_024 * 1_024;
 
 /// What one step of a purge has done.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct PurgeStep {
     pub bytes_read: u64,
     /// True if no segment within the limit is left, also after a power cut.
@@ -26,7 +25,6 @@ pub struct PurgeStep {
 
 /// The last segment that a purge removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum PurgeLimit {
     BegunBy(Millis),
     Segment(u32),

@@ -1,7 +1,7 @@
 //! Says what a drained region still holds. None of it prevents maintenance, but all is lost if the region is removed.
 
 use super::{IngestorEvents, abbreviated};
-use ops::admin::gateway::Status;
+use admin::gateway::Status;
 
 /// Returns the closing lines of a drain, once no event waits that other regions could have stored.
 /// `gateways` is `None` unless all have answered.

@@ -3,15 +3,15 @@
 use clap::builder::NonEmptyStringValueParser;
 
 use crate::{history::EventFlags, namespace::NamespaceFlags, verbs::ObjectFlags};
+use admin::history::{Outcome, parse_run_name};
 use api::names::is_subdomain;
 use command::output::Format;
-use ops::admin::history::{Outcome, parse_run_name};
 
 /// The arguments that `zen-fabric retry`, `resend` and `cancel` share.
 #[derive(clap::Args, Debug)]
 pub(super) struct Args {
     /// Any id of an event, such as the sender's. Without ids, the command counts the events and asks first
-    #[arg(value_name = "ID", value_parser = ops::search_terms::parse_event_id)]
+    #[arg(value_name = "ID", value_parser = admin::search_terms::parse_event_id)]
     #[arg(conflicts_with_all = ["all", "since", "until", "condition", "contains"])]
     pub(super) ids: Vec<String>,
     /// Choose all events of the namespace. It is needed if there is no id and no filter

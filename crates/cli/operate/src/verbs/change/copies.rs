@@ -13,13 +13,13 @@ use crate::{
         plan::{Batch, LeftOut},
     },
 };
+use admin::{
+    history::{Outcome, ResendRequest},
+    undelivered::MAX_IDS,
+};
 use api::Destination;
 use command::{Exit, Failure, Streams};
 use decide::forward::owed::RECEIVER_NAME;
-use ops::{
-    admin::history::{Outcome, ResendRequest},
-    undelivered::MAX_IDS,
-};
 
 /// Returns the ids for which a request would queue nothing.
 async fn unwanted(

@@ -7,8 +7,8 @@ use crate::verbs::{
     find::{Finder, Query, UNDELIVERED},
     plan::{LeftOut, identity_of},
 };
+use admin::history::{KeptRequest, Outcome};
 use command::{Failure, Streams};
-use ops::admin::history::{KeptRequest, Outcome};
 
 impl Change<'_> {
     pub(super) async fn leave_out_what_target_has(

@@ -13,8 +13,8 @@ use crate::{
     process::Client,
     verbs::{find::Finder, ingestors::IngestorInfo},
 };
+use admin::erasure::{CoverageAnswer, CoverageRequest};
 use command::{Failure, Streams};
-use ops::erasure::{CoverageAnswer, CoverageRequest};
 
 /// A reason for which an erasure isn't complete. It is part of the record, so it quotes no event and no filter.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

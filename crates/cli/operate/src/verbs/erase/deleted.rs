@@ -6,8 +6,8 @@ use crate::{
     namespace::Namespace,
     verbs::find::Finder,
 };
+use admin::erasure::CoverageRequest;
 use command::{Environment, Failure, Streams};
-use ops::erasure::CoverageRequest;
 
 impl Erasing<'_> {
     pub(super) async fn add_deleted_namespaces(

@@ -6,8 +6,8 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use crate::{events::one_line, process::Client, verbs::find::Finder};
+use admin::erasure::{PurgeAnswer, PurgeRequest};
 use command::{Failure, Streams};
-use ops::erasure::{PurgeAnswer, PurgeRequest};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

@@ -17,12 +17,12 @@ use crate::{
         name_of,
     },
 };
-use command::{Failure, Streams};
-use ops::{
-    admin::history::{KeptRequest, Outcome, Selection},
+use admin::{
     erasure::{EraseAnswer, EraseRequest, EventName, MAX_EVENTS},
+    history::{KeptRequest, Outcome, Selection},
     undelivered::is_event_id,
 };
+use command::{Failure, Streams};
 
 /// Limits of one request: for its ids, of which JSON may make six times as much, and for the bodies that it reads.
 const MAX_ID_BYTES: usize = 16 << 10;

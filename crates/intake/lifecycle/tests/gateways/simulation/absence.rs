@@ -10,8 +10,8 @@ use super::{
     cost::with_fleet_of,
     fleet::Fleet,
 };
+use admin::history::Selection;
 use config::{Bytes, Config};
-use ops::admin::history::Selection;
 
 const EVENTS: usize = 840;
 const HISTORY_BYTES: u64 = 1_700_000;

@@ -11,15 +11,15 @@ use super::{
     pod::{LOST_CLUSTER, Pod},
     require,
 };
-use api::session::Level;
-use history::{Refusal, Undelivered};
-use ops::{
-    admin::history::{KeptRequest, Outcome, SearchRequest},
+use admin::{
     erasure::{EraseRequest, EventName, PurgeRequest},
-    kube::sessions::Scope,
+    history::{KeptRequest, Outcome, SearchRequest},
     recovery::{Phase, Request, Source, Step},
+    sessions::Scope,
     undelivered::{ChangeRequest, ListRequest},
 };
+use api::session::Level;
+use history::{Refusal, Undelivered};
 use zen_fabric_lifecycle::ServedJournal;
 
 const POLL: Duration = Duration::from_millis(500);

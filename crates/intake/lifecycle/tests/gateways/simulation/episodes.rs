@@ -19,12 +19,12 @@ use super::{
     ring_faults::cut_then_freeze,
     traffic::{SMALL, ServiceState, event_id, path},
 };
-use journal::wal::COMMIT_SHARE_BYTES;
-use ops::{
-    admin::history::{Outcome, Selection},
-    kube::sessions::Scope,
+use admin::{
+    history::{Outcome, Selection},
+    sessions::Scope,
     undelivered::{ChangeRequest, ChangeResult, ListRequest},
 };
+use journal::wal::COMMIT_SHARE_BYTES;
 
 /// Each body is stored twice: for the Destination, and for the history.
 const COPIES: usize = 2;

@@ -18,13 +18,13 @@ use super::{
     traffic::ServiceState,
     volume::Volume,
 };
+use admin::journals::JournalState;
 use base::{
     Millis,
     testing::{clock::RuntimeClock, seeded::Seeded},
 };
 use config::Config;
 use journal::port::{Endpoints as _, Log as _};
-use ops::admin::journals::JournalState;
 use outbound::testing::set_receivers;
 use zen_fabric_lifecycle::ServedJournal;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::{QueueTask, route::Route};
+use admin::queue_requests::{QueueAction, QueueAnswer, QueueRequest, RetryState};
 use base::Position;
 use delivery::schedule::{Backlog as _, PlannedRetry};
-use ops::queue_requests::{QueueAction, QueueAnswer, QueueRequest, RetryState};
 
 impl QueueTask {
     pub(super) fn on_request(&mut self, request: QueueRequest) {

@@ -7,12 +7,12 @@ use crate::{
     forward::{receiver::Transport, send_result::SendResult},
     pool::{FairPool, Permit},
 };
+use admin::queue_requests::LastResponse;
 use api::destination::DestinationReason;
 use base::{
     Letter, Position,
     quote::{Quote, expose_after},
 };
-use ops::queue_requests::LastResponse;
 use reports::facts::ForwardProblem;
 
 /// What an entry takes beside its text.

@@ -2,6 +2,7 @@
 
 use std::{path::Path, time::Duration};
 
+use admin::journals::{JournalState, JournalStatus};
 use base::time::{Clock as _, SystemClock};
 use chaos::bed::forwarding::ForwardingFleet;
 use harness::{
@@ -9,7 +10,6 @@ use harness::{
     error::{Attempt as _, Error, Result},
     objects::eventually,
 };
-use ops::admin::journals::{JournalState, JournalStatus};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{
