@@ -17,7 +17,8 @@ use kube::{Api, Client, api::ListParams, runtime::watcher};
 use tokio::sync::watch;
 use tracing::info;
 
-use super::{options::Options, watch::REFUSAL_GRACE};
+use super::options::Options;
+use crate::control::watch::REFUSAL_GRACE;
 use api::Ingestor;
 use base::tasks::Tasks;
 use ops::{

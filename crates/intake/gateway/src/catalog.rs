@@ -15,6 +15,7 @@ mod key_objects;
 pub(crate) mod namespace_ages;
 mod path_claims;
 mod queue_specs;
+pub mod secrets;
 pub(crate) mod subscriptions;
 #[cfg(test)]
 mod tests;
@@ -36,7 +37,7 @@ use self::{
     entry::Entry, key_objects::KeyCaches, namespace_ages::NamespaceAges,
     subscriptions::SubscriptionIndex,
 };
-use super::secrets::{KeySource, SecretRead, WatchKey};
+use crate::catalog::secrets::{KeySource, SecretRead, WatchKey};
 use api::{Ingestor, paths, tenant::TenantLimits};
 use base::IngestorUid;
 use endpoint::{routes::Table, tenant::Tenant};

@@ -1,5 +1,15 @@
 //! Serves one client's connection: TLS, the choice of the protocol, the requests, the time limits and the end.
 
+pub(crate) mod activity;
+pub(crate) mod frames;
+pub(crate) mod framing;
+pub(crate) mod listener;
+pub(crate) mod movable;
+pub(crate) mod remainder;
+pub(crate) mod sender_score;
+pub(crate) mod slow_lane;
+pub(crate) mod tls;
+pub(crate) mod watched_socket;
 use core::net::IpAddr;
 use std::{
     convert::Infallible,
@@ -23,13 +33,15 @@ use tokio_rustls::TlsAcceptor;
 use tracing::debug;
 
 use super::{
+    handler::{ConnectionInfo, Shared},
+    slots::{KeyedPermit, is_near_limit},
+};
+use crate::connection::{
     activity::{ConnectionActivity, MAX_RAW_HEADER, Protocol},
     frames::PREFACE,
-    handler::{ConnectionInfo, Shared},
     movable::MovableSocket,
     remainder::DrainOnDrop,
     sender_score::SlowLaneState,
-    slots::{KeyedPermit, is_near_limit},
     watched_socket::WatchedSocket,
 };
 

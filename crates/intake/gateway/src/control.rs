@@ -1,6 +1,8 @@
 //! Runs the gateway's control loop, which turns watch events into routes, and gives each journal its specs and facts.
 
 mod journals;
+pub(crate) mod key_fetcher;
+pub(crate) mod watch;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -18,9 +20,8 @@ use super::{
     catalog::{Action, Catalog, Input, Name},
     forwarding,
     handler::Shared,
-    secrets::{KeySource, WatchKey},
-    watch,
 };
+use crate::catalog::secrets::{KeySource, WatchKey};
 use base::{IngestorUid, backoff::doubled};
 use journal::{AppendError, port::Log};
 use ops::ready::Gate;

@@ -20,11 +20,9 @@ use tokio::{
 };
 use tracing::{debug, warn};
 
-use super::{
-    activity::MAX_RAW_HEADER,
-    handler::{ConnectionInfo, Shared},
-    listener::configure_accepted,
-    remainder::DrainOnDrop,
+use super::handler::{ConnectionInfo, Shared};
+use crate::connection::{
+    activity::MAX_RAW_HEADER, listener::configure_accepted, remainder::DrainOnDrop,
     sender_score::SlowLaneState,
 };
 use api::drill;

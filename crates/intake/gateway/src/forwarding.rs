@@ -3,13 +3,10 @@
 use std::sync::Arc;
 
 use super::{
-    Error, Handle, PreparedGateway, Surroundings,
-    catalog::Input,
-    facts::StatusTable,
-    handler::Shared,
-    journals::OpenJournal,
-    secrets::{KeySource, WatchKey},
+    Error, Handle, PreparedGateway, Surroundings, catalog::Input, facts::StatusTable,
+    handler::Shared, journals::OpenJournal,
 };
+use crate::catalog::secrets::{KeySource, WatchKey};
 use base::condition::Condition;
 use history::History;
 use outbound::forward::{Forwarder, ObjectCache};

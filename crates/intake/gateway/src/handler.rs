@@ -32,15 +32,19 @@ use super::{
     access::WatchHealth,
     answer::{Answer, REQUEST_ID, Responder, ResponseMeta},
     body::{self, BodyBudget, Payload},
-    framing::Framing,
     intake::Intake,
-    key_fetcher::KeyFetcher,
     metrics::Metrics,
     options::Options,
-    remainder::DrainOnDrop,
     request::{PendingRequest, random_uuid},
-    sender_score::{Outcome, SlowLaneState},
     sources::SourceLimiter,
+};
+use crate::{
+    connection::{
+        framing::Framing,
+        remainder::DrainOnDrop,
+        sender_score::{Outcome, SlowLaneState},
+    },
+    control::key_fetcher::KeyFetcher,
 };
 use base::{tasks::Tasks, time::Clock};
 use endpoint::{

@@ -14,7 +14,6 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 mod access;
-mod activity;
 mod answer;
 mod body;
 pub mod catalog;
@@ -25,39 +24,27 @@ mod drill_sink;
 mod facts;
 pub mod final_marks;
 mod forwarding;
-mod frames;
-mod framing;
 mod gauges;
 mod handle;
 mod handler;
 mod intake;
 mod journal_usage;
 pub mod journals;
-mod key_fetcher;
 mod listed_backlog;
-mod listener;
 mod manifests;
 mod metrics;
 pub mod mistakes;
-mod movable;
 pub mod options;
 mod placement_watch;
 mod refusals;
 mod registering;
-mod remainder;
 mod request;
 pub mod ring;
-pub mod secrets;
-mod sender_score;
 mod sharing;
 mod slots;
-mod slow_lane;
 mod sources;
 #[cfg(feature = "testing")]
 pub mod testing;
-pub mod tls;
-mod watch;
-mod watched_socket;
 
 use core::net::SocketAddr;
 use std::{
@@ -72,6 +59,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
+pub use connection::tls::Error as TlsError;
 pub use handle::Handle;
 pub use options::{Limits, Options, TlsFiles};
 pub use outbound::OwnServices;
@@ -80,15 +68,17 @@ use self::{
     access::WatchHealth,
     answer::Responder,
     body::BodyBudget,
+    connection::{
+        listener::{Dispatcher, EVENTLESS_BURST, EVENTLESS_PER_SECOND, Listener},
+        slow_lane::SlowLane,
+        tls::Certificates,
+    },
+    control::key_fetcher::KeyFetcher,
     handler::Shared,
     intake::{Intake, IntakeLimits, KnownRegions},
     journals::{JournalChoice, OpenJournal, Pools},
-    key_fetcher::KeyFetcher,
-    listener::{Dispatcher, EVENTLESS_BURST, EVENTLESS_PER_SECOND, Listener},
     metrics::Metrics,
-    slow_lane::SlowLane,
     sources::SourceLimiter,
-    tls::Certificates,
 };
 use base::{pool::FairPool, tasks::Tasks, time::Clock};
 use endpoint::{
@@ -107,7 +97,7 @@ pub enum Error {
     Options(Vec<options::Invalid>),
     /// The TLS certificate or its key can't be used.
     #[error("load the gateway's certificate")]
-    Tls(#[from] tls::Error),
+    Tls(#[from] TlsError),
     #[error("listen on {address} for the gateway: name another port, or 0 for a free one")]
     Listen {
         address: SocketAddr,

@@ -29,9 +29,7 @@ use journal::{
     wal::{Options, Wal},
 };
 use peer::PeerIdentity;
-use reports::{
-    Deliveries as _, IngestorStates as _, Local, Queues as _, pace::PaceRequest, testing::FakeFacts,
-};
+use reports::{Deliveries as _, Local, pace::PaceRequest, testing::FakeFacts};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 

@@ -17,7 +17,7 @@ use super::{
     queue_specs::{QueueSpecs, QueueStep, forward_entries},
     verifiers::{NoVerifier, build_verifier, key_source},
 };
-use crate::secrets::KeySource;
+use crate::catalog::secrets::KeySource;
 use api::{
     DecisionSpec, Ingestor,
     condition::Reason,

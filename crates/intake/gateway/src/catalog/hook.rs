@@ -6,7 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use secrecy::ExposeSecret as _;
 
 use super::{key_objects::KeyCaches, name_of, verifiers::build_verifier};
-use crate::secrets::{KeySource, SecretRead};
+use crate::catalog::secrets::{KeySource, SecretRead};
 use api::{
     Ingestor,
     ingestor::{Auth, HOOK_HEALTHY, HOOK_SECRET},

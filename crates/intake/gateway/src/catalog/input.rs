@@ -6,7 +6,7 @@ use std::{
 };
 
 use super::Name;
-use crate::secrets::{KeySource, SecretRead, WatchKey};
+use crate::catalog::secrets::{KeySource, SecretRead, WatchKey};
 use api::{Ingestor, tenant::TenantLimits};
 use base::{IngestorUid, SpecDigest};
 use endpoint::{routes::Table, tenant::Tenant};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use super::{Catalog, Name};
-use crate::secrets::{KeySource, References, SecretRead, WatchKey};
+use crate::catalog::secrets::{KeySource, References, SecretRead, WatchKey};
 
 /// Takes the place of an Ingestor's name in the references of Destinations. No object has it.
 const DESTINATIONS: &str = ".destinations";

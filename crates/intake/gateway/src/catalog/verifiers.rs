@@ -1,7 +1,7 @@
 //! Builds the verifier of an entry of `auth` from the cached keys, or says why there is none.
 
 use super::key_objects::KeyCaches;
-use crate::secrets::{KeySource, SecretRead};
+use crate::catalog::secrets::{KeySource, SecretRead};
 use api::ingestor::{Auth, without_hook_token};
 use reports::facts::{SecretState, Unused, how_to_grant};
 use verify::{AuthError, Descriptor, EndpointInfo, Source, Verifier};

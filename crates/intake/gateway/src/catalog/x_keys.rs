@@ -4,7 +4,7 @@
 //! may sign anything, such as a header, so no check of bodies would protect it.
 
 use super::{Catalog, Entry, Name};
-use crate::secrets::KeySource;
+use crate::catalog::secrets::KeySource;
 use api::ingestor::SecretRef;
 use reports::facts::SecretState;
 use verify::Source;

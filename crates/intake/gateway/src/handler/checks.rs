@@ -17,7 +17,10 @@ use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 
 use super::{ConnectionInfo, Refusal, Shared};
-use crate::{framing::Framing, intake::closed_problem, remainder::DrainOnDrop};
+use crate::{
+    connection::{framing::Framing, remainder::DrainOnDrop},
+    intake::closed_problem,
+};
 use endpoint::{
     address, encoding, media,
     problem::{Kind, Problem},

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use crate::secrets::WatchKey;
+use crate::catalog::secrets::WatchKey;
 
 /// Time for which a gateway keeps its keys although the API server refuses to show them.
 pub(crate) const REFUSAL_GRACE: Duration = Duration::from_mins(1);

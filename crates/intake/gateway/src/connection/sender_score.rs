@@ -15,7 +15,7 @@ const ACCEPTED_TO_RECOVER: u32 = 32;
 
 /// State that decides whether a connection runs in the slow lane, the low-priority thread for refused senders.
 #[derive(Debug)]
-pub(super) struct SlowLaneState {
+pub(crate) struct SlowLaneState {
     /// Score of the connection, which rises with refusals and falls with accepted events: see [`Outcome::next_penalty`].
     penalty: AtomicU32,
     may_demote: bool,
@@ -26,7 +26,7 @@ pub(super) struct SlowLaneState {
 
 /// Result of a request. Refused requests raise the score of their connection, and accepted ones lower it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outcome {
+pub(crate) enum Outcome {
     /// The request was an event that its sender may send.
     Accepted,
     /// The request was refused for any reason, or was a provider's validation request, which anybody may send.
@@ -53,7 +53,7 @@ impl Outcome {
 impl SlowLaneState {
     /// Creates a new connection's state. If `may_demote`, repeated refusals move it to the slow lane (a low-priority
     /// thread). If also `starts_slow`, it starts there, so its socket must register with that thread's runtime.
-    pub(super) const fn new(may_demote: bool, starts_slow: bool) -> Self {
+    pub(crate) const fn new(may_demote: bool, starts_slow: bool) -> Self {
         Self {
             penalty: AtomicU32::new(if starts_slow { SLOW_LANE_THRESHOLD } else { 0 }),
             may_demote,
@@ -64,7 +64,7 @@ impl SlowLaneState {
 
     /// Updates the penalty that moves an often refused connection to a low-priority thread. Connections of trusted
     /// proxies are never demoted. Returns true for the connection's first accepted event.
-    pub(super) fn record(&self, outcome: Outcome) -> bool {
+    pub(crate) fn record(&self, outcome: Outcome) -> bool {
         if !self.may_demote {
             return false;
         }
@@ -75,22 +75,22 @@ impl SlowLaneState {
     }
 
     /// Returns whether the connection belongs to the thread for refused senders.
-    pub(super) fn is_in_slow_lane(&self) -> bool {
+    pub(crate) fn is_in_slow_lane(&self) -> bool {
         self.may_demote && self.penalty.load(Ordering::Relaxed) >= SLOW_LANE_THRESHOLD
     }
 
     /// Returns whether the connection brought no accepted event. One without requests counts: its handshake costs more.
-    pub(super) fn was_eventless(&self) -> bool {
+    pub(crate) fn was_eventless(&self) -> bool {
         self.may_demote && !self.has_accepted_event.load(Ordering::Relaxed)
     }
 
     /// Records that the connection moves to the thread for refused senders, or back to the other threads.
-    pub(super) fn mark_runtime_change(&self) {
+    pub(crate) fn mark_runtime_change(&self) {
         self.has_changed_runtime.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether the connection has moved to another thread (Tokio runtime) since the last call.
-    pub(super) fn take_runtime_change(&self) -> bool {
+    pub(crate) fn take_runtime_change(&self) -> bool {
         self.has_changed_runtime.load(Ordering::Relaxed)
             && self.has_changed_runtime.swap(false, Ordering::Relaxed)
     }

@@ -19,11 +19,13 @@ use tokio::sync::{Mutex as AsyncMutex, Notify, mpsc};
 use tracing::warn;
 
 use self::schedule::RefreshSchedule;
-use super::{
-    catalog::{Input, Name},
-    secrets::{SecretRead, WatchKey},
+use super::watch::RereadQueue;
+use crate::{
+    catalog::{
+        Input, Name,
+        secrets::{SecretRead, WatchKey},
+    },
     slots::{KeyedPermit, KeyedSemaphore},
-    watch::RereadQueue,
 };
 use base::{pool::FairPool, time::Clock};
 
@@ -61,7 +63,7 @@ const MAX_URLS_PER_NAMESPACE: usize = 64;
 const MAX_URLS_PER_HOST: usize = 8;
 
 /// Fetches keys to verify requests with, each URL at a limited rate, and remembers the last responses of the URLs.
-pub(super) struct KeyFetcher {
+pub(crate) struct KeyFetcher {
     guarded_client: SsrfGuard,
     clock: Arc<dyn Clock>,
     urls: Mutex<HashMap<Arc<str>, Arc<CacheEntry>>>,
@@ -106,7 +108,7 @@ impl fmt::Debug for KeyFetcher {
 
 impl KeyFetcher {
     /// Creates a fetcher of public keys. `guarded_client` is an HTTP client that refuses addresses inside the cluster.
-    pub(super) fn new(guarded_client: SsrfGuard, clock: Arc<dyn Clock>) -> Self {
+    pub(crate) fn new(guarded_client: SsrfGuard, clock: Arc<dyn Clock>) -> Self {
         Self {
             guarded_client,
             clock,
@@ -119,7 +121,7 @@ impl KeyFetcher {
 
     /// Returns the public keys or the certificate at a URL, to verify a request to `namespace`. Keys are at most
     /// [`MIN_FETCH_INTERVAL`] old. Fails if the URL doesn't answer in time, or a limit on URLs or waiters is reached.
-    pub(super) async fn fetch_for_request(
+    pub(crate) async fn fetch_for_request(
         &self,
         url: &str,
         namespace: &str,
@@ -144,7 +146,7 @@ impl KeyFetcher {
     }
 
     /// Requests a URL only for its effect on the server, such as to confirm a subscription.
-    pub(super) async fn visit(
+    pub(crate) async fn visit(
         &self,
         url: &str,
         namespace: &str,
@@ -284,7 +286,7 @@ impl KeyFetcher {
 
     /// Fetches the keys of a URL regularly and reports them to the gateway's catalog, until no Ingestor needs them.
     /// If the URL can't be reached, its last keys stay valid for a day.
-    pub(super) async fn refresh_regularly(
+    pub(crate) async fn refresh_regularly(
         self: Arc<Self>,
         key: WatchKey,
         sender: mpsc::Sender<Input>,

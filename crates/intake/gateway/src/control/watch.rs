@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-pub(super) use self::{
+pub(crate) use self::{
     forbidden::RetryBudget, grace::REFUSAL_GRACE, renewal::count_by_name, rereads::RereadQueue,
 };
 use self::{
@@ -35,13 +35,13 @@ use self::{
     grace::Grace,
     rereads::DirectReads,
 };
-use super::{
+use crate::{
     access::WatchHealth,
     catalog::{
         Input, Listing, Name, NamespaceRead, Unreadable, WatchedIngestor, name_of,
         namespace_ages::NamespaceAges,
+        secrets::{SecretRead, WatchKey},
     },
-    secrets::{SecretRead, WatchKey},
 };
 use api::{
     Ingestor,
@@ -59,7 +59,7 @@ use ops::kube::{
 };
 
 /// Sends watch events to the catalog. A whole list counts as one. A busy catalog holds up watches and API server.
-pub(super) type CatalogSender = mpsc::Sender<Input>;
+pub(crate) type CatalogSender = mpsc::Sender<Input>;
 
 /// Wait before Secrets are listed again, so that many new Ingestors cost one list, and at most ten run per second.
 const RELIST_DELAY: Duration = Duration::from_millis(100);
@@ -133,7 +133,7 @@ async fn forward<K: Send>(
 
 /// Watches the Ingestors of one namespace, or of all, and sends each change to the gateway's catalog. Each Ingestor
 /// goes with the rules that the `journal` has last stored for it (`in_force`).
-pub(super) async fn watch_ingestors(
+pub(crate) async fn watch_ingestors(
     client: Client,
     namespace: Option<String>,
     journal: Arc<dyn Log>,
@@ -196,7 +196,7 @@ pub(super) async fn watch_ingestors(
 
 /// Watches namespaces, and sends the UID and tenant limits of each to the gateway's catalog. A namespace's annotations
 /// override the `default_limits`. Invalid annotations are logged and ignored.
-pub(super) async fn watch_namespaces(
+pub(crate) async fn watch_namespaces(
     client: Client,
     default_limits: TenantLimits,
     ages: NamespaceAges,
@@ -229,7 +229,7 @@ pub(super) async fn watch_namespaces(
 }
 
 /// Kind of object that holds keys to verify requests with: Secrets and `ConfigMap`s.
-pub(super) trait KeyObject:
+pub(crate) trait KeyObject:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
     + fmt::Debug
@@ -274,16 +274,16 @@ impl KeyObject for ConfigMap {
 
 /// The gateway's state when a watch of keys starts.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct WatchStart {
+pub(crate) struct WatchStart {
     /// True if the catalog has the watch's one object from an earlier watch.
-    pub(super) has_keys: bool,
+    pub(crate) has_keys: bool,
     /// Number of watches by name, including those that start now.
-    pub(super) watches_by_name: usize,
+    pub(crate) watches_by_name: usize,
 }
 
 /// Watches one Secret or `ConfigMap`, or all of a namespace, and sends their values to the gateway's catalog. `rereads`
 /// names newly referenced objects to read again. Restarts the watch until the catalog is gone.
-pub(super) async fn watch_keys<K: KeyObject>(
+pub(crate) async fn watch_keys<K: KeyObject>(
     client: Client,
     target: WatchKey,
     sender: CatalogSender,

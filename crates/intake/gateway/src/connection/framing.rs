@@ -5,7 +5,7 @@
 //! (section 6.1: "ought to be handled as an error").
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Framing {
+pub(crate) enum Framing {
     /// The chunked request has no `Content-Length`, as it should be.
     Clean,
     /// The request has both `Content-Length` and `Transfer-Encoding`, as in an attempt of request smuggling.
@@ -15,7 +15,7 @@ pub(super) enum Framing {
 }
 
 /// Checks a chunked request for a `Content-Length` (request smuggling). `raw` was read since the last request began.
-pub(super) fn check(raw: &[u8], method: &str) -> Framing {
+pub(crate) fn check(raw: &[u8], method: &str) -> Framing {
     // Skips line ends before a request, as the parser does.
     let start = raw.iter().position(|byte| !matches!(byte, b'\r' | b'\n'));
     let head = start.and_then(|start| raw.get(start..)).unwrap_or_default();

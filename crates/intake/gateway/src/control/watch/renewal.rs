@@ -4,7 +4,7 @@ use std::{error::Error, io};
 
 use kube::runtime::watcher;
 
-use crate::secrets::{KeySource, WatchKey};
+use crate::catalog::secrets::{KeySource, WatchKey};
 use ops::kube::client;
 
 /// Up to this number, watches by name last the usual 55 s, which costs about two requests a second.

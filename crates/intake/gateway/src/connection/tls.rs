@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 use tracing::{info, warn};
 use zeroize::Zeroizing;
 
-use super::{metrics::Metrics, options::TlsFiles};
+use crate::{metrics::Metrics, options::TlsFiles};
 use peer::{clients::Anyone, expiry, settling::Settling};
 
 /// Interval at which the certificate and key files are checked. A rotated certificate is served within two seconds.
@@ -110,7 +110,7 @@ impl PemContents {
 
 /// The gateway's TLS certificate and key for new connections.
 #[derive(Debug)]
-pub(super) struct Certificates {
+pub(crate) struct Certificates {
     files: TlsFiles,
     configs: ArcSwap<[Arc<ServerConfig>; 2]>,
     digest: [u8; 32],
@@ -118,7 +118,7 @@ pub(super) struct Certificates {
 }
 
 impl Certificates {
-    pub(super) async fn load(files: TlsFiles) -> Result<Self, Error> {
+    pub(crate) async fn load(files: TlsFiles) -> Result<Self, Error> {
         let contents = PemContents::read(&files).await?;
         let configs = contents.configs(&files)?;
         Ok(Self {
@@ -130,7 +130,7 @@ impl Certificates {
     }
 
     /// Returns the TLS configuration for a new connection. `wants_certificate`: the client is asked for a certificate.
-    pub(super) fn current(&self, wants_certificate: bool) -> Arc<ServerConfig> {
+    pub(crate) fn current(&self, wants_certificate: bool) -> Arc<ServerConfig> {
         let [without_client_auth, with_client_auth] = &**self.configs.load();
         Arc::clone(if wants_certificate {
             with_client_auth
@@ -141,7 +141,7 @@ impl Certificates {
 
     /// Reads the files with TLS certificate and key again when they change, until `stop` is cancelled. If new files
     /// can't be used, the old certificate stays in use. This is logged once if three checks in a row fail.
-    pub(super) async fn reload_on_change(
+    pub(crate) async fn reload_on_change(
         self: Arc<Self>,
         metrics: Metrics,
         stop: tokio_util::sync::CancellationToken,

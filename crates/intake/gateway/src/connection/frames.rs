@@ -4,7 +4,7 @@
 //! that takes. Other frames, such as answers to pings, don't count as the beginning of a header.
 
 /// First bytes that an HTTP/2 client sends (RFC 9113, 3.4).
-pub(super) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+pub(crate) const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// Size, in bytes, of the header of an HTTP/2 frame: length, type, flags and stream.
 const FRAME_HEADER_LEN: usize = 9;
@@ -15,7 +15,7 @@ const END_HEADERS: u8 = 0x4;
 
 /// Parser that finds the beginning and the end of requests' headers in the HTTP/2 frames that a client sends.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct FrameScanner {
+pub(crate) struct FrameScanner {
     /// Number of bytes of the preface that have arrived.
     preface_len: usize,
     /// Header of the current frame, and how many of its bytes have arrived.
@@ -29,7 +29,7 @@ pub(super) struct FrameScanner {
 
 impl FrameScanner {
     /// Parses bytes from a client as HTTP/2 frames. Only frame headers are copied; payloads are skipped.
-    pub(super) fn scan(&mut self, mut bytes: &[u8]) {
+    pub(crate) fn scan(&mut self, mut bytes: &[u8]) {
         self.preface_len += skip(&mut bytes, PREFACE.len() - self.preface_len);
         while !bytes.is_empty() {
             if self.payload_remaining > 0 {
@@ -52,7 +52,7 @@ impl FrameScanner {
     }
 
     /// Returns whether the client is in the middle of the HTTP/2 preface or of a request's header.
-    pub(super) const fn is_within_header(&self) -> bool {
+    pub(crate) const fn is_within_header(&self) -> bool {
         self.preface_len < PREFACE.len() || self.open_block_flags.is_some()
     }
 

@@ -37,7 +37,7 @@ fn pause_after(work_time: Duration) -> Duration {
 
 /// The thread for refused senders. It ends when this value is dropped.
 #[derive(Debug)]
-pub(super) struct SlowLane {
+pub(crate) struct SlowLane {
     runtime: Handle,
     work_timer: Arc<WorkTimer>,
     connections: IntGauge,
@@ -55,7 +55,7 @@ struct WorkTimer {
 
 /// Counts a connection as served by the thread for refused senders, until this value is dropped.
 #[derive(Debug)]
-pub(super) struct SlowLaneGuard {
+pub(crate) struct SlowLaneGuard {
     work_timer: Arc<WorkTimer>,
     connections: IntGauge,
 }
@@ -81,7 +81,7 @@ impl WorkTimer {
 impl SlowLane {
     /// Starts the low-priority thread for refused senders. The thread sleeps whenever it runs out of work, which limits
     /// its CPU time. `connections` counts the connections on it.
-    pub(super) fn start(clock: Arc<dyn Clock>, connections: IntGauge) -> io::Result<Self> {
+    pub(crate) fn start(clock: Arc<dyn Clock>, connections: IntGauge) -> io::Result<Self> {
         let work_timer = Arc::new(WorkTimer {
             created_at: clock.instant(),
             clock,
@@ -113,12 +113,12 @@ impl SlowLane {
         })
     }
 
-    pub(super) const fn runtime(&self) -> &Handle {
+    pub(crate) const fn runtime(&self) -> &Handle {
         &self.runtime
     }
 
     /// Registers a connection on the low-priority thread that serves refused senders, until the guard is dropped.
-    pub(super) fn enter(&self) -> SlowLaneGuard {
+    pub(crate) fn enter(&self) -> SlowLaneGuard {
         self.connections.inc();
         SlowLaneGuard {
             work_timer: Arc::clone(&self.work_timer),
@@ -130,7 +130,7 @@ impl SlowLane {
 impl SlowLaneGuard {
     /// Pauses the slow lane's thread if it has worked for too long. This is called after each poll of a connection,
     /// because a sender that always has more to send would otherwise keep the thread from pausing.
-    pub(super) fn throttle_cpu(&self) {
+    pub(crate) fn throttle_cpu(&self) {
         let worked = self.work_timer.elapsed();
         if worked >= MAX_WORK_TIME {
             std::thread::sleep(pause_after(worked));

@@ -14,7 +14,7 @@ use std::{
 use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-pub(super) use self::linger::{LINGER_IDLE_TIMEOUT, LINGER_TIMEOUT};
+pub(crate) use self::linger::{LINGER_IDLE_TIMEOUT, LINGER_TIMEOUT};
 use self::{linger::Linger, refusal::replacement_for};
 use super::{activity::ConnectionActivity, frames::FrameScanner};
 use endpoint::problem::Kind;
@@ -23,7 +23,7 @@ use endpoint::problem::Kind;
 type OnParseError = Box<dyn FnOnce(Kind) + Send>;
 
 /// Wrapper around a socket that observes what is read and written.
-pub(super) struct WatchedSocket<S> {
+pub(crate) struct WatchedSocket<S> {
     socket: S,
     /// Bytes that were read from the client to detect the protocol. The HTTP library gets them first.
     already_read: Bytes,
@@ -38,7 +38,7 @@ pub(super) struct WatchedSocket<S> {
 impl<S> WatchedSocket<S> {
     /// Wraps a socket to report its reads to `activity`, and to replace hyper's parse errors by problem documents.
     /// `already_read` are bytes that were taken from the socket before, which hyper gets first.
-    pub(super) fn new(
+    pub(crate) fn new(
         socket: S,
         already_read: Bytes,
         activity: Arc<ConnectionActivity>,

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::*;
-use crate::secrets::KeySource;
+use crate::catalog::secrets::KeySource;
 
 /// Maximum time until a changed Secret is used, as the documentation promises.
 const PROMISED: Duration = Duration::from_secs(2);

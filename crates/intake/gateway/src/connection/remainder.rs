@@ -20,14 +20,14 @@ use tokio::runtime::Handle;
 use super::watched_socket::{LINGER_IDLE_TIMEOUT, LINGER_TIMEOUT};
 
 /// Body of an HTTP request. If it is dropped before its end over HTTP/2, the rest is read and discarded.
-pub(super) struct DrainOnDrop {
+pub(crate) struct DrainOnDrop {
     /// Unread part of the request's body. `None` once the body was dropped.
     body: Option<Incoming>,
     is_http2: bool,
 }
 
 impl DrainOnDrop {
-    pub(super) const fn new(body: Incoming, is_http2: bool) -> Self {
+    pub(crate) const fn new(body: Incoming, is_http2: bool) -> Self {
         let body = Some(body);
         Self { body, is_http2 }
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::*;
-use crate::secrets::KeySource;
+use crate::catalog::secrets::KeySource;
 use base::time::SystemClock;
 
 const URL: &str = "https://keys.example.test/jwks";

@@ -16,7 +16,7 @@ use tokio::{
 use super::{sender_score::SlowLaneState, slow_lane::SlowLaneGuard};
 
 /// Future that serves a connection, from its first byte to its end. Another Tokio runtime can take it over.
-pub(super) struct MovableConnection {
+pub(crate) struct MovableConnection {
     connection: Pin<Box<dyn Future<Output = ()> + Send>>,
     lane_state: Arc<SlowLaneState>,
 }
@@ -24,7 +24,7 @@ pub(super) struct MovableConnection {
 impl MovableConnection {
     /// Wraps a connection's future, so that it can move to a low-priority thread when its requests keep being refused,
     /// and back. `lane_state` decides this, and must be shared with the [`MovableSocket`] in the future.
-    pub(super) fn new(
+    pub(crate) fn new(
         lane_state: Arc<SlowLaneState>,
         connection: impl Future<Output = ()> + Send + 'static,
     ) -> Self {
@@ -34,13 +34,13 @@ impl MovableConnection {
         }
     }
 
-    pub(super) fn is_in_slow_lane(&self) -> bool {
+    pub(crate) fn is_in_slow_lane(&self) -> bool {
         self.lane_state.is_in_slow_lane()
     }
 
     /// Serves the connection until it ends (`None`), or returns it to be respawned on another runtime. It moves to or
     /// from the slow lane, a CPU-throttled thread that isolates often refused clients. `slow_lane` is set while there.
-    pub(super) async fn run(mut self, slow_lane: Option<SlowLaneGuard>) -> Option<Self> {
+    pub(crate) async fn run(mut self, slow_lane: Option<SlowLaneGuard>) -> Option<Self> {
         let ended = poll_fn(|cx| {
             let ended = self.connection.as_mut().poll(cx).is_ready();
             if let Some(guard) = &slow_lane {
@@ -62,7 +62,7 @@ impl MovableConnection {
 
 /// Socket of a connection. After a move to another Tokio runtime, it registers there at its next use.
 #[derive(Debug)]
-pub(super) struct MovableSocket {
+pub(crate) struct MovableSocket {
     /// TCP stream of the connection. `None` if a Tokio runtime could not take it over. The connection then ends.
     stream: Option<TcpStream>,
     lane_state: Arc<SlowLaneState>,
@@ -71,7 +71,7 @@ pub(super) struct MovableSocket {
 impl MovableSocket {
     /// Wraps a stream that can move to another Tokio runtime, as `lane_state` signals. The stream is an `Option`,
     /// because it is taken out to be registered there.
-    pub(super) const fn new(stream: TcpStream, lane_state: Arc<SlowLaneState>) -> Self {
+    pub(crate) const fn new(stream: TcpStream, lane_state: Arc<SlowLaneState>) -> Self {
         Self {
             stream: Some(stream),
             lane_state,
@@ -80,7 +80,7 @@ impl MovableSocket {
 
     /// Waits until the client's first byte can be read, without reading it, or until the client has closed the
     /// connection.
-    pub(super) async fn wait_for_data(&mut self) {
+    pub(crate) async fn wait_for_data(&mut self) {
         poll_fn(|cx| {
             let mut first = [0];
             let mut first = ReadBuf::new(&mut first);

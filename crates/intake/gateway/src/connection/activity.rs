@@ -20,14 +20,14 @@ use base::time::Clock;
 use peer::clients::Chain;
 
 /// Maximum number of bytes that the gateway keeps of a request's raw header. The HTTP parser reads no more either.
-pub(super) const MAX_RAW_HEADER: usize = 64 * 1_024;
+pub(crate) const MAX_RAW_HEADER: usize = 64 * 1_024;
 
 /// Capacity, in bytes, that the buffer for raw headers keeps between two requests. Most headers are smaller.
 const IDLE_CAPACITY: usize = 4 * 1_024;
 
 /// State of a client's connection, shared by its socket, its requests and its header and idle timer.
 #[derive(Debug)]
-pub(super) struct ConnectionActivity {
+pub(crate) struct ConnectionActivity {
     clock: Arc<dyn Clock>,
     opened_at: Instant,
     /// When the connection became idle or began to receive a header, in milliseconds after it was opened.
@@ -36,28 +36,28 @@ pub(super) struct ConnectionActivity {
     is_reading_header: AtomicBool,
     /// Number of requests in progress on the connection.
     in_flight: AtomicUsize,
-    pub(super) has_unread_body: AtomicBool,
+    pub(crate) has_unread_body: AtomicBool,
     /// Cancelled when the first request of the connection was answered.
     first_response: CancellationToken,
     /// TLS certificates that the client has sent. `None` if it has none or wasn't asked for them.
-    pub(super) certificates: Option<Chain>,
+    pub(crate) certificates: Option<Chain>,
     /// Bytes read since the last request began, to check the next header for request smuggling. `None` for HTTP/2.
     http1_raw_header: Option<Mutex<Vec<u8>>>,
 }
 
 /// Guard that counts one request of a connection as in progress until the guard is dropped.
 #[derive(Debug)]
-pub(super) struct InFlight(Arc<ConnectionActivity>);
+pub(crate) struct InFlight(Arc<ConnectionActivity>);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Protocol {
+pub(crate) enum Protocol {
     Http1,
     Http2,
 }
 
 impl ConnectionActivity {
     /// Creates the state of a connection. If its first byte has come, the time limit of the header counts from then.
-    pub(super) fn new(
+    pub(crate) fn new(
         clock: Arc<dyn Clock>,
         protocol: Protocol,
         first_byte_at: Option<Instant>,
@@ -77,7 +77,7 @@ impl ConnectionActivity {
         }
     }
 
-    pub(super) async fn first_response_sent(&self) {
+    pub(crate) async fn first_response_sent(&self) {
         self.first_response.cancelled().await;
     }
 
@@ -97,7 +97,7 @@ impl ConnectionActivity {
 
     /// Counts a request as in flight until the returned guard is dropped, and clears the buffer with its raw HTTP/1
     /// header. For a `chunked` HTTP/1 request, also returns the result of checking that header for request smuggling.
-    pub(super) fn begin_request(
+    pub(crate) fn begin_request(
         self: &Arc<Self>,
         method: &str,
         chunked: bool,
@@ -117,7 +117,7 @@ impl ConnectionActivity {
 
     /// Tracks whether the client is in the middle of a request's header after these `bytes`, and restarts the timeout
     /// when that changes. Only HTTP/1 connections have a raw header buffer. For HTTP/2, `frames` parses the bytes.
-    pub(super) fn record_read(&self, bytes: &[u8], frames: &mut FrameScanner) {
+    pub(crate) fn record_read(&self, bytes: &[u8], frames: &mut FrameScanner) {
         if let Some(raw_header) = &self.http1_raw_header {
             self.record_http1_read(bytes, raw_header);
             return;
@@ -144,7 +144,7 @@ impl ConnectionActivity {
 
     /// Returns whether an HTTP/1 header is arriving and no request is in flight. Any response that is written in this
     /// state is hyper's own parse error.
-    pub(super) fn is_reading_http1_header(&self) -> bool {
+    pub(crate) fn is_reading_http1_header(&self) -> bool {
         let is_http1 = self.http1_raw_header.is_some();
         is_http1
             && self.is_reading_header.load(Ordering::Relaxed)
@@ -153,7 +153,7 @@ impl ConnectionActivity {
 
     /// Returns how long to wait until the connection's time limits are checked again. `None`: the connection must
     /// be closed, because a header came too slowly or no request came for too long.
-    pub(super) fn next_check_in(
+    pub(crate) fn next_check_in(
         &self,
         header_timeout: Duration,
         idle_timeout: Duration,
@@ -192,7 +192,7 @@ impl Drop for InFlight {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::frames::PREFACE;
+    use crate::connection::frames::PREFACE;
     use base::{Millis, testing::clock::ManualClock};
 
     const ONE_SECOND: Option<Duration> = Some(Duration::from_secs(1));

@@ -13,14 +13,16 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::{
-    connection::{self, Peer},
-    handler::Shared,
     movable::{MovableConnection, MovableSocket},
-    options::Options,
     sender_score::SlowLaneState,
-    slots::{KeyedPermit, KeyedSemaphore},
     slow_lane::SlowLane,
     tls::Certificates,
+};
+use crate::{
+    connection::{self, Peer},
+    handler::Shared,
+    options::Options,
+    slots::{KeyedPermit, KeyedSemaphore},
 };
 use endpoint::{address, limits::network_of};
 
@@ -33,25 +35,25 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 /// How many connections without an accepted event an address may open: the average per second, and the number at
 /// once. Beyond that, its next connections start on a separate thread, to take no CPU time from other senders.
 /// Opening a connection costs more than a request, and failing clients open many.
-pub(super) const EVENTLESS_PER_SECOND: u32 = 5;
-pub(super) const EVENTLESS_BURST: u32 = 50;
+pub(crate) const EVENTLESS_PER_SECOND: u32 = 5;
+pub(crate) const EVENTLESS_BURST: u32 = 50;
 
 /// Accepts the connections of senders, and owns them until they end.
-pub(super) struct Listener {
-    pub(super) socket: TcpListener,
-    pub(super) dispatcher: Dispatcher,
+pub(crate) struct Listener {
+    pub(crate) socket: TcpListener,
+    pub(crate) dispatcher: Dispatcher,
     /// Set when all connections of senders have ended.
-    pub(super) ended: watch::Sender<bool>,
+    pub(crate) ended: watch::Sender<bool>,
     /// Cancelled to cut off the senders' connections that are left after a drain's deadline.
-    pub(super) abort: CancellationToken,
+    pub(crate) abort: CancellationToken,
 }
 
 /// Parts of the gateway that are needed to serve accepted connections, such as its TLS certificate.
-pub(super) struct Dispatcher {
-    pub(super) shared: Arc<Shared>,
-    pub(super) certificates: Option<Arc<Certificates>>,
+pub(crate) struct Dispatcher {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) certificates: Option<Arc<Certificates>>,
     /// Thread for connections whose requests were refused or over a limit, so that they slow no other sender.
-    pub(super) slow_lane: SlowLane,
+    pub(crate) slow_lane: SlowLane,
 }
 
 /// Tasks that serve open connections. A task returns its connection if another Tokio runtime must take it over.
@@ -62,7 +64,7 @@ impl Listener {
     ///
     /// Connections have their own `JoinSet` instead of `Tasks`: they are joined here, and `Tasks` would enter a tracing
     /// span at every poll. A sweep expires each address's counts of failures and of connections without events.
-    pub(super) async fn run(self) {
+    pub(crate) async fn run(self) {
         let (dispatcher, shared) = (&self.dispatcher, &self.dispatcher.shared);
         let stop = shared.tasks.token();
         let mut connections = Connections::new();
@@ -198,7 +200,7 @@ fn try_admit(
 
 /// Returns the socket and the client's address of an accepted connection. If the kernel has no resources for
 /// another connection, this waits for [`ACCEPT_BACKOFF`] and returns `None`.
-pub(super) async fn configure_accepted(
+pub(crate) async fn configure_accepted(
     accepted: io::Result<(TcpStream, core::net::SocketAddr)>,
 ) -> Option<(TcpStream, IpAddr)> {
     match accepted {
