@@ -141,7 +141,7 @@ fn with_arguments(start: &str, own: &[&str], placeholders: &str) -> String {
     if own.is_empty() || super::command().try_get_matches_from(line.clone()).is_err() {
         return format!("{start} {placeholders}");
     }
-    Vec::from_iter(line.map(shell_word)).join(" ")
+    line.map(shell_word).collect::<Vec<_>>().join(" ")
 }
 
 /// `object` is a kind as kubectl takes it, such as `igr` or `ingestor.zen.watcher.io/stripe`. `None`: it is none of ours.
@@ -162,6 +162,10 @@ fn for_kubectl(verb: &str, object: &str, own: &[&str]) -> Option<String> {
             line.push(word);
         }
     }
-    let line = Vec::from_iter(line.into_iter().map(shell_word)).join(" ");
+    let line = line
+        .into_iter()
+        .map(shell_word)
+        .collect::<Vec<_>>()
+        .join(" ");
     Some(format!("these are Kubernetes objects, so run: {line}"))
 }

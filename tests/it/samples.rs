@@ -51,10 +51,7 @@ fn verdicts_at(
 ) -> Vec<Verdict> {
     let mut event = event(&IngestorUid(UID.into()), SpecDigest::of(""), body);
     (event.event_id, event.accepted_at) = (event_id.into(), accepted_at);
-    let headers = headers.iter();
-    event.headers = headers
-        .map(|&(name, value)| (name.into(), value.into()))
-        .collect();
+    event.headers = headers.iter().copied().collect();
     let id = RecordId {
         log: LogId(0x7f3a),
         position: Position(4_711),

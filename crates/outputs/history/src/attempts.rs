@@ -156,21 +156,21 @@ impl AttemptCollector {
 }
 
 fn to_wire(line: AttemptLine) -> Attempt {
-    let mut attempt = Attempt::default();
-    attempt.sharing = describe_attempt(&line).map(str::to_owned);
-    attempt.number = line.number;
-    attempt.at = to_timestamp(Millis(line.at));
-    attempt.status = line.status;
-    attempt.millis = line.millis;
-    attempt.answer = line.answer;
-    attempt.error = line.error;
-    attempt.webhook_id = line.webhook_id;
-    attempt.resent = line.resent;
-    attempt.gave_up = line.gave_up;
-    attempt.sent = line.sent;
-    attempt.reply = line.reply;
-    attempt.fallback = line.fallback;
-    attempt
+    Attempt {
+        sharing: describe_attempt(&line).map(str::to_owned),
+        number: line.number,
+        at: to_timestamp(Millis(line.at)),
+        status: line.status,
+        millis: line.millis,
+        answer: line.answer,
+        error: line.error,
+        webhook_id: line.webhook_id,
+        resent: line.resent,
+        gave_up: line.gave_up,
+        sent: line.sent,
+        reply: line.reply,
+        fallback: line.fallback,
+    }
 }
 
 /// Reads the `webhook-id` of a line without a parser. No text within the line has a bare quote.

@@ -33,11 +33,11 @@ pub(crate) fn change_in(line: &AttemptLine) -> Option<UserChange> {
     } else {
         Action::Retried
     };
-    let mut change = UserChange::default();
-    change.user = line.by.clone()?;
-    change.at = to_timestamp(Millis(line.at));
-    change.action = action.name().into();
-    Some(change)
+    Some(UserChange {
+        user: line.by.clone()?,
+        at: to_timestamp(Millis(line.at)),
+        action: action.name().into(),
+    })
 }
 
 impl History {

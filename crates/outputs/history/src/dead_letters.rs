@@ -193,7 +193,7 @@ impl Events {
                 self.identify_ingestor(&event.ingestor),
             ),
             headers: headers
-                .map(|(name, value)| (name.to_string(), value.to_string()))
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
             query: event.query.to_string(),
             body: text,

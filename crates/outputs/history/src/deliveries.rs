@@ -91,12 +91,14 @@ impl History {
                     is_shared: is_shared(&state, &name),
                 };
                 let evidence = self.evidence(kept, &name, copy, &summary, attempts_since);
-                let mut delivery = Delivery::default();
-                delivery.destination = name;
-                delivery.outcome = evidence.outcome();
-                delivery.failures = summary.failures;
-                delivery.changes = summary.changes;
-                delivery.last_status = summary.last_request.1;
+                let mut delivery = Delivery {
+                    destination: name,
+                    outcome: evidence.outcome(),
+                    failures: summary.failures,
+                    changes: summary.changes,
+                    last_status: summary.last_request.1,
+                    ..Delivery::default()
+                };
                 if detail == Detail::Attempts {
                     delivery.subscribers = summary.teams.into_states();
                 }

@@ -264,7 +264,7 @@ impl Payload {
         let headers = event.headers.pairs();
         Self {
             headers: headers
-                .map(|(name, value)| (name.to_string(), value.to_string()))
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),
             query: event.query.to_string(),
             body_base64: text.is_none().then(|| BASE64_STANDARD.encode(&event.body)),

@@ -286,7 +286,7 @@ impl Volume {
             if cached.len()? > file.length {
                 cached.truncate(file.length)?;
             }
-            let node = self.new_node(path, layout);
+            let node = Self::new_node(path, layout);
             self.state.lock().files.insert(path.clone(), node);
         }
         Ok(())
@@ -300,7 +300,7 @@ impl Volume {
         }
         let (cache, name) = self.locate(path)?;
         let cached = self.expect_in_cache(cache.create(name, allocate))?;
-        let node = self.new_node(path, Layout::empty(self.context.sizes.block_bytes));
+        let node = Self::new_node(path, Layout::empty(self.context.sizes.block_bytes));
         let mut state = self.state.lock();
         state.files.insert(path.to_owned(), Arc::clone(&node));
         self.note(&mut state.backlog, path, FileChange::Create);
@@ -439,7 +439,7 @@ impl Volume {
         found.ok_or_else(|| Fault::Damaged(format!("{path} is no file of a journal")))
     }
 
-    fn new_node(&self, path: &str, layout: Layout) -> Arc<Node> {
+    fn new_node(path: &str, layout: Layout) -> Arc<Node> {
         let has_end = Area::History.file_at(path).is_some();
         Arc::new(Node {
             content: Mutex::default(),

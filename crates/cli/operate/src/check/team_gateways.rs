@@ -112,9 +112,10 @@ mod tests {
     #[test]
     fn a_team_learns_that_the_store_refuses() {
         let list = |available| {
-            let mut status = StoreStatus::default();
-            status.available = available;
-            Some(status)
+            Some(StoreStatus {
+                available,
+                ..StoreStatus::default()
+            })
         };
         let outage = judge_store(&Lists(vec![list(false), None])).unwrap();
         assert!(!outage.ok && outage.text.starts_with("no gateway can use the store"));

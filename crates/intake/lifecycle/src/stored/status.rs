@@ -108,9 +108,9 @@ fn key_status(key: store::KeyStatus) -> KeyStatus {
 
 fn takeover_status(report: store::TakeoverReport) -> TakeoverStatus {
     let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-    let mut status = TakeoverStatus::default();
-    status.cause = report.cause.name().into();
-    status.silence_millis = millis(report.silence);
-    status.restore_millis = millis(report.restore);
-    status
+    TakeoverStatus {
+        cause: report.cause.name().into(),
+        silence_millis: millis(report.silence),
+        restore_millis: millis(report.restore),
+    }
 }

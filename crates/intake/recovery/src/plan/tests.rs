@@ -5,8 +5,10 @@ use admin::recovery::Step;
 fn queue(ingestor: &str, regions: &[&str]) -> Queue {
     let parts: Vec<_> = ingestor.split([':', '/']).map(str::to_owned).collect();
     let [namespace, namespace_uid, name, uid] = parts.try_into().unwrap();
-    let mut policy = StoredPolicy::default();
-    policy.regions = regions.iter().map(|it| it.to_string()).collect();
+    let policy = StoredPolicy {
+        regions: regions.iter().map(|it| it.to_string()).collect(),
+        ..StoredPolicy::default()
+    };
     Queue {
         id: base::IngestorUid(uid.as_str().into()).forward_queue("billing"),
         ingestor: Identity {

@@ -286,7 +286,7 @@ impl Site {
             let mut answers = self.got[team].clone();
             let number = |event: &Event| event.event_id.parse::<usize>().unwrap();
             let names_team = |event: &&Event| {
-                debts_of(*event)
+                debts_of(event)
                     .is_none_or(|all| all.unwrap().iter().any(|it| it.namespace_name() == team))
             };
             answers.extend(held.iter().filter(names_team).map(number));

@@ -86,8 +86,10 @@ impl CountsByJournal {
         let mut entries = stored.journals.clone();
         let mut backlogs = Vec::new();
         for report in reports {
-            let mut entry = JournalCounts::default();
-            entry.log = report.log.to_string();
+            let entry = JournalCounts {
+                log: report.log.to_string(),
+                ..JournalCounts::default()
+            };
             let has_events = !report.counts.is_empty();
             if has_events && !entries.iter().any(|it| it.log == entry.log) {
                 entries.push(entry);

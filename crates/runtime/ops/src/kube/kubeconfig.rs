@@ -67,10 +67,14 @@ impl Selection {
         let own_proxy = cluster.and_then(|it| it.cluster.as_ref()?.proxy_url.as_ref());
         let has_own_proxy = own_proxy.is_some_and(|url| !url.is_empty());
         let invalid = |source| unreadable(Path::new(&self.names()), source);
-        let mut config = Config::try_from(kubeconfig).map_err(|error| match error {
-            KubeconfigError::ParseNoProxy(why) => Error::NoProxy(why),
-            KubeconfigError::ParseProxyUrl(_) => Error::Proxy,
-            other => invalid(other),
+        let mut config = Config::try_from(kubeconfig).map_err(|error| {
+            if let KubeconfigError::ParseNoProxy(why) = error {
+                Error::NoProxy(why)
+            } else if matches!(error, KubeconfigError::ParseProxyUrl(_)) {
+                Error::Proxy
+            } else {
+                invalid(error)
+            }
         })?;
         if !is_server(&config.cluster_url) {
             let why = format!("the cluster {name} needs a server such as https://HOST:6443");

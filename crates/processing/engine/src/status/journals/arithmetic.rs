@@ -10,9 +10,11 @@ use reports::facts::IngestorState;
 
 /// Returns the counts in a gateway's report. Queues that never had an event are left out.
 pub(super) fn of_report(tally: &Tally, facts: Option<&IngestorState>) -> JournalCounts {
-    let mut counts = JournalCounts::default();
-    counts.counters = counters(tally, None);
-    counts.backlog = saturating_i64(tally.backlog);
+    let mut counts = JournalCounts {
+        counters: counters(tally, None),
+        backlog: saturating_i64(tally.backlog),
+        ..JournalCounts::default()
+    };
     let Some(facts) = facts else {
         return counts;
     };
@@ -34,12 +36,14 @@ pub(super) fn of_report(tally: &Tally, facts: Option<&IngestorState>) -> Journal
 
 /// Returns the counters that a status shows for all journals together.
 pub(super) fn of_status(status: &IngestorStatus) -> JournalCounts {
-    let mut counts = JournalCounts::default();
-    counts.counters = status.counters.unwrap_or_default();
-    counts.evicted_dead_letters = status
-        .evicted_dead_letters
-        .as_ref()
-        .map_or(0, |it| it.count);
+    let mut counts = JournalCounts {
+        counters: status.counters.unwrap_or_default(),
+        evicted_dead_letters: status
+            .evicted_dead_letters
+            .as_ref()
+            .map_or(0, |it| it.count),
+        ..JournalCounts::default()
+    };
     for entry in &status.destinations {
         let mut queue = empty_queue(&entry.name);
         queue.queued = entry.queued;
