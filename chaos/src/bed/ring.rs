@@ -14,7 +14,7 @@ use harness::{
 
 use super::fleet::Fleet;
 
-/// The default of `--ring-port`. An older program refuses that flag, so each gateway gets its own address instead.
+/// The default of `--ring-port`. Each gateway has it on an address of its own, as in a cluster.
 const PORT: u16 = 8088;
 
 /// Longest wait for a ring's members. A timeout removes one for 10 s, and a stored journal returns within 20 s.

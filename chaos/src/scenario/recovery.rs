@@ -84,15 +84,10 @@ impl Regions {
         us.change_destination(eu.forwarding.receiver.destination(DESTINATION)["spec"].take())
             .await?;
         us.create_from(&ingestor).await?;
-        // An earlier release hasn't stored the placement.
-        let words = match options.older {
-            Some(_) => "recover eu --yes --ignore-placement",
-            None => "recover eu --yes",
-        };
         Ok(Self {
             us,
             eu,
-            command: (options.binary.clone(), words),
+            command: (options.binary.clone(), "recover eu --yes"),
         })
     }
 

@@ -463,7 +463,7 @@ const FIRING: &[(&str, &[&str], (&str, &str))] = &[
         ],
         ("", ""),
     ),
-    // An older gateway has no ring.
+    // A gateway that is yet to be rolled out has no ring.
     (
         "ZenFabricRingSplit",
         &[

@@ -158,7 +158,7 @@ mod tests {
             endpoint: "https://hooks.example.com/hooks/zen-system/zen-fabric-drill".to_owned(),
             per_second: 10,
             at: "2026-01-02T03:04:05Z".to_owned(),
-            build: "0.1.0".to_owned(),
+            build: "0.8.0".to_owned(),
             whole_after: None,
             forwarding: None,
             verdict: Verdict {
@@ -195,7 +195,7 @@ The core zen-0 was evicted.
 | until the Observation: half of the events | 20 ms | 20 ms |
 | until the Observation: the slowest | 31 ms | 31 ms |
 
-10 events a second went to https://hooks.example.com/hooks/zen-system/zen-fabric-drill, from 2026-01-02T03:04:05Z on, by zen-fabric 0.1.0.
+10 events a second went to https://hooks.example.com/hooks/zen-system/zen-fabric-drill, from 2026-01-02T03:04:05Z on, by zen-fabric 0.8.0.
 "
         );
     }

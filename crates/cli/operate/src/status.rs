@@ -382,7 +382,7 @@ gw-1     Unserved  gw-2    5      0        -       no room
     fn prints_fleet_status() {
         let member = |pod: &str, leads: bool, backlog: Option<u64>| {
             json!({
-                "pod": pod, "holder": format!("{pod}#1"), "state": "Active", "zone": "a", "build": "0.1.0",
+                "pod": pod, "holder": format!("{pod}#1"), "state": "Active", "zone": "a", "build": "0.8.0",
                 "leads": leads, "buckets": 512, "epochs": { "3": "0-511", "9": "700" },
                 "gate": "open", "backlog": backlog,
             })
@@ -418,8 +418,8 @@ sources   12 inside the cluster, 1 behind
 not ready core-2 waits for fleet: reasons
 
 REPLICA    STATE   ZONE  BUILD  BUCKETS  EPOCHS  GATE  LINK  BACKLOG
-core-0#1   Active  a     0.1.0  512      3…9     open  -     2        leader
-core-10#1  Active  a     0.1.0  512      3…9     open  -     -
+core-0#1   Active  a     0.8.0  512      3…9     open  -     2        leader
+core-10#1  Active  a     0.8.0  512      3…9     open  -     -
 
 SOURCE           SEEN  BEHIND SINCE          MAY HAVE MISSED
 team-a/warnings  1271  2026-01-01T00:00:00Z  Deletions until 2026-01-01T00:00:00Z

@@ -74,7 +74,7 @@ async fn only_an_owner_whose_journal_compresses_gets_a_compressed_body_beside_th
     }
 }
 
-/// Release 0.6.0 never asks, and may replace an owner after the body was compressed.
+/// A gateway whose journal stores plain bodies may replace the owner after the body was compressed.
 #[tokio::test(start_paused = true)]
 async fn an_owner_that_does_not_ask_gets_the_plain_body_of_a_compressed_event() {
     let pair = Pair::start().await;
@@ -150,13 +150,12 @@ async fn a_damaged_or_oversized_body_is_refused_before_the_gateway_sees_it() {
     assert!(matches!(outcome, OwnerOutcome::Stored(..)), "{outcome:?}");
 }
 
-/// Release 0.6.0 skips the field that it doesn't know, and refuses an event without a digest as this one does.
 #[test]
-fn a_reader_that_skips_the_compressed_body_refuses_the_event() {
-    let as_released = pb::BatchedEvent {
+fn an_event_without_its_compressed_body_is_refused() {
+    let incomplete = pb::BatchedEvent {
         compressed: None,
         ..compressed_message(text(10_000))
     };
-    assert!(as_released.body.is_empty() && as_released.digest.is_empty());
-    assert!(RingEvent::from_batched(as_released).is_err());
+    assert!(incomplete.body.is_empty() && incomplete.digest.is_empty());
+    assert!(RingEvent::from_batched(incomplete).is_err());
 }
