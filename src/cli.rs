@@ -220,7 +220,7 @@ fn dispatch(
         Command::History(args) => block_on(history::run(&args, &environment, streams)),
         Command::Listen(args) => block_on(listen::run(&args, &environment, streams)),
         Command::Ui(args) => block_on(ui::run(&args, &environment, streams)),
-        Command::Relay => block_on(operate::relay::run(&environment, streams)),
+        Command::Relay => block_on(locate::relay::run(&environment, streams)),
         Command::Page(args) => page::run(&args, &environment, streams),
         Command::Ring(args) => block_on(ring::run(&args, &environment, streams)),
         Command::Config(args) => config::run(&args, environment, streams),

@@ -17,7 +17,7 @@ use harness::{
 };
 use http::StatusCode;
 use journal::Tally;
-use operate::process::Client;
+use locate::process::Client;
 use ops::kube::client::from_kubeconfig;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

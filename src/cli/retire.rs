@@ -9,7 +9,7 @@ use admin::{gateway::Status, retire::Retirement};
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams};
 use config::Config;
-use operate::{
+use locate::{
     process::{self, Client},
     replicas,
 };

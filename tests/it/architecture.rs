@@ -10,9 +10,9 @@ use std::{
     process::Command,
 };
 
+use base::text::hex;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use verify::sign::hex;
 
 use crate::{
     common::root,

@@ -37,7 +37,7 @@ const START: Duration = Duration::from_secs(15);
 /// Returns the hook's secret after this many rotations.
 pub(crate) fn secret(number: usize) -> String {
     let digest = <sha2::Sha256 as sha2::Digest>::digest(number.to_string());
-    verify::sign::hex(&digest)
+    base::text::hex(&digest)
 }
 
 pub(crate) fn register(provider: HookProvider, url: &str, events: &[&str]) -> Value {

@@ -8,10 +8,10 @@ use std::{
     process::Command,
 };
 
+use base::text::hex;
 use regex::Regex;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
-use verify::sign::hex;
 
 use crate::{
     common::{assert_contains, root, stdout_of},

@@ -152,7 +152,7 @@ async fn uses_time_of_capture() {
     let algorithm = HmacAlgorithm::Sha256;
     let pieces: [&[u8]; 4] = [b"v0:", time.as_bytes(), b":", b"{}"];
     let signature = sign::mac(algorithm, KEY.as_bytes(), &pieces);
-    let signature = format!("v0={}", sign::hex(&signature));
+    let signature = format!("v0={}", base::text::hex(&signature));
     let headers = [
         ("X-Slack-Request-Timestamp", time),
         ("X-Slack-Signature", signature),

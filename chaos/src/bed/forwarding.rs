@@ -22,7 +22,7 @@ use harness::{
     sender::{HttpClient, Load},
 };
 use http::StatusCode;
-use operate::process::Client;
+use locate::process::Client;
 use serde_json::{Value, json};
 
 use super::{

@@ -10,7 +10,7 @@ use harness::{
     objects::{INGESTORS, name_of, text},
 };
 use journal::Tally;
-use operate::process::Client;
+use locate::process::Client;
 use serde_json::Value;
 
 use super::Run;

@@ -19,7 +19,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::receiver::{SERVICE_PATH, service_url};
 use api::{Destination, Ingestor};
-use verify::sign::hex;
+use base::text::hex;
 
 /// Namespace of the sample Ingestor that `dev` creates.
 pub(super) const NAMESPACE: &str = "demo";

@@ -309,6 +309,7 @@ async fn a_bucket_of_format_1_opens_whole() {
     );
 }
 
+/// `ZEN_MORE_BUCKETS` can name further archives with the same events, separated as in `PATH`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bucket_of_format_2_opens_whole() {
     tokio::join!(
@@ -432,37 +433,40 @@ impl Gateway {
 
     /// Adds an event to a recorded queue, and returns a successor without a cache, which must have all that waited.
     async fn restart_after_new_event(self, dir: &Path, now: Millis) -> Self {
-        let waiting = waiting_in(&self.journal).await;
-        let with_ingestor = |copy: &Event| {
-            let uid = IngestorUid(copy.ingestor.0.split_once('/')?.0.into());
-            Some((copy.clone(), self.journal.spec_in_force(&uid)?.digest, uid))
-        };
-        let (recorded, spec, ingestor) = waiting.iter().find_map(with_ingestor).unwrap();
-        let copy = Event {
-            event_id: "new-0".into(),
-            accepted_at: now,
-            body: body_of("new-0").into(),
-            ..recorded
-        };
-        let event = Event {
-            ingestor,
-            spec,
-            ..copy.clone()
-        };
-        let mut group = Group::new(vec![copy.clone()], event);
-        group.is_filtered = true;
-        accepted(self.journal.append(&group, None).await);
+        let expected = append_new_event(&self.journal, now).await;
         self.journal.close().await;
         self.restorer.is_killed.store(true, Relaxed);
 
         let successor = Self::take_over(self.recorded, dir, now).await;
         let found = waiting_in(&successor.journal).await;
-        assert_eq!(
-            bodies_of(&found),
-            bodies_of(&[waiting, vec![copy]].concat())
-        );
+        assert_eq!(bodies_of(&found), expected);
         successor
     }
+}
+
+/// Adds an event to a recorded queue, and returns the bodies of all that wait then.
+async fn append_new_event(journal: &Wal, now: Millis) -> Vec<String> {
+    let waiting = waiting_in(journal).await;
+    let with_ingestor = |copy: &Event| {
+        let uid = IngestorUid(copy.ingestor.0.split_once('/')?.0.into());
+        Some((copy.clone(), journal.spec_in_force(&uid)?.digest, uid))
+    };
+    let (recorded, spec, ingestor) = waiting.iter().find_map(with_ingestor).unwrap();
+    let copy = Event {
+        event_id: "new-0".into(),
+        accepted_at: now,
+        body: body_of("new-0").into(),
+        ..recorded
+    };
+    let event = Event {
+        ingestor,
+        spec,
+        ..copy.clone()
+    };
+    let mut group = Group::new(vec![copy.clone()], event);
+    group.is_filtered = true;
+    accepted(journal.append(&group, None).await);
+    bodies_of(&[waiting, vec![copy]].concat())
 }
 
 /// A minute after 0.7.0 has written its archives.
@@ -632,6 +636,40 @@ async fn the_journal_and_the_history_of_0_7_0_open_whole() {
     assert_dead_letters_are_whole(&journal).await;
     let history = open_history(journal, dir.path(), None, clock);
     assert_history_is_whole(&history).await;
+}
+
+#[tokio::test]
+async fn each_recorded_journal_takes_an_event_and_opens_again() {
+    for (archive, now) in [
+        ("033c0f6d.tar.xz", AFTER_033C0F6D),
+        ("c22b3db2.tar.xz", AFTER_C22B3DB2),
+        ("b0cc6d17.tar.xz", AFTER_B0CC6D17),
+        ("71edd4ec.tar.xz", AFTER_71EDD4EC),
+        ("18b1d36e.tar.xz", AFTER_18B1D36E),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        unpack(archive, dir.path());
+        let clock = Arc::new(ManualClock::at(now));
+        let open = || {
+            Wal::open(
+                &dir.path().join("journal"),
+                Options::default(),
+                clock.clone(),
+            )
+        };
+        let journal = open().unwrap();
+        let expected = append_new_event(&journal, now).await;
+        let letters = journal.stats().letters;
+        journal.close().await;
+        drop(journal);
+        let journal = open().unwrap();
+        assert_eq!(
+            bodies_of(&waiting_in(&journal).await),
+            expected,
+            "{archive}"
+        );
+        assert_eq!(journal.stats().letters, letters, "{archive}");
+    }
 }
 
 /// `dev` runs with its clock set back to the time of the recording, so that nothing has expired.

@@ -165,7 +165,7 @@ impl Session {
         let mut random = [0_u8; 32];
         let filled = SysRng.try_fill_bytes(&mut random);
         filled.map_err(|error| Error::Random(error.to_string()))?;
-        let text = SecretString::from(verify::sign::hex(&random));
+        let text = SecretString::from(base::text::hex(&random));
         let name = sessions::name_of(text.expose_secret().as_bytes());
         let mut session = EventSession::new(&name, self.spec.clone());
         session.metadata.labels = Some([(NO_BACKUP_LABEL.to_owned(), "true".to_owned())].into());

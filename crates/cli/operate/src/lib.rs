@@ -24,5 +24,7 @@ mod terminal;
 pub mod ui;
 pub mod verbs;
 
-use locate::{admin_pods, fleet, gateway_views, gateways, journals, namespace, session, team};
-pub use locate::{http, process, relay, replicas};
+use locate::{
+    admin_pods, fleet, gateway_views, gateways, http, journals, namespace, process, replicas,
+    session, team,
+};

@@ -22,7 +22,7 @@ use tracing::{info, warn};
 use self::{
     backoff::Backoff,
     link::RemoteSubscription,
-    listed::{Activity, JournalKey, Listed, Selector},
+    listed::{Listed, Selector},
     table::StateTable,
 };
 use super::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec, pb};
@@ -76,20 +76,18 @@ struct Shared {
     tasks: Tasks,
 }
 
-/// Connects to the gateway behind `channel`, and returns a client for its local journal. Waits until the gateway has
-/// sent the event counts and states of all its Ingestors. If the connection breaks later, it is restored automatically.
-///
-/// # Errors
-/// The gateway can't be reached now, or refuses the call.
+/// Connects to a gateway's local journal without asking for the list of its journals.
+#[cfg(any(test, feature = "testing"))]
 pub async fn connect(channel: Channel, tasks: &Tasks) -> Result<Arc<Remote>, ConnectError> {
     let listed = Listed {
-        key: JournalKey::default(),
-        activity: watch::channel(Activity::default()).1,
+        key: listed::JournalKey::default(),
+        activity: watch::channel(listed::Activity::default()).1,
     };
     connect_to(channel, listed, tasks).await
 }
 
-/// Does what [`connect`] does, for any journal that the gateway has `listed`.
+/// Connects to a journal that the gateway behind `channel` has `listed`. Waits until the gateway has sent the event
+/// counts and states of all its Ingestors. If the connection breaks later, it is restored automatically.
 pub(crate) async fn connect_to(
     channel: Channel,
     listed: Listed,

@@ -17,9 +17,11 @@ pub trait SourceLimit: Send + Sync + fmt::Debug + 'static {
 }
 
 /// A [`SourceLimit`] that refuses no events.
+#[cfg(any(test, feature = "testing"))]
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Unlimited;
 
+#[cfg(any(test, feature = "testing"))]
 impl SourceLimit for Unlimited {
     fn check(&self, _: &IngestorUid) -> Result<(), String> {
         Ok(())

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use coordination::port::{Object, Record, Stored};
 
-pub use base::replica::MEMBER_LEASE_INFIX;
+use base::replica::MEMBER_LEASE_INFIX;
 
 /// Namespace and name prefix of a fleet's Leases and its ShardMap.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -9,9 +9,9 @@ use http::{HeaderMap, HeaderName};
 use uuid::Uuid;
 
 use super::problem::{Kind, Problem};
-use base::{IngestorUid, KeyHash, PayloadDigest};
+use base::{IngestorUid, KeyHash, PayloadDigest, text::hex};
 use decide::names;
-use verify::{Accepted, sign::hex, twice, zen};
+use verify::{Accepted, twice, zen};
 
 /// Maximum length of an idempotency key in a header, in bytes.
 pub const MAX_KEY: usize = 255;

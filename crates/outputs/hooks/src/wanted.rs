@@ -10,8 +10,9 @@ use sha2::{Digest as _, Sha256};
 
 use crate::Failure;
 use api::ingestor::{HOOK_SECRET, HOOK_TOKEN, HookProvider, Register};
+use base::text::hex;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
-use verify::{SecretBytes, sign::hex};
+use verify::SecretBytes;
 
 /// Shortest `hook-secret`, in bytes. The hook's URL has a hash of it, so it must be too long to guess.
 const MIN_SECRET_BYTES: usize = 32;

@@ -36,5 +36,3 @@ pub mod verdict;
 mod watch;
 mod worker;
 pub mod writer;
-
-pub use controllers::{ingestors, sources};

@@ -2,6 +2,10 @@
 
 use std::sync::{Arc, atomic::AtomicU64};
 
+use controllers::{
+    ingestors::{Ingestors, Namespaces},
+    sources::Sources,
+};
 use parking_lot::Mutex;
 use prometheus::Registry;
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng};
@@ -11,14 +15,12 @@ use tokio_util::sync::CancellationToken;
 use base::{BUCKETS, time::Clock};
 
 use super::{
-    ingestors::{Ingestors, Namespaces},
     log::Journals,
     metrics::Metrics,
     owned::OwnedBuckets,
     presence::Board,
     redelivery::FinishedRequests,
     slots::RunningQueues,
-    sources::Sources,
     specs::Specs,
     standby::Standby,
     start::{Options, Ports},

@@ -1,6 +1,7 @@
 //! Verifies an HMAC that the user configures: header, algorithm, encoding, prefix, signed text, maximum age and id.
 
 use api::ingestor::{Auth, HmacAlgorithm, HmacAuth, KeyEncoding};
+use base::text::hex;
 use zeroize::Zeroizing;
 
 use super::{
@@ -10,7 +11,6 @@ use super::{
     recipe::{self, Recipe},
     request::{Outgoing, Request},
     scheme::{HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat},
-    sign::hex,
 };
 
 /// Verifies requests by an HMAC whose form the user configures, for the `auth` entry `hmac`. Contains the keys.

@@ -10,7 +10,7 @@ use base64::{
 use secrecy::{ExposeSecret as _, SecretSlice};
 use subtle::ConstantTimeEq as _;
 
-use super::{MIN_SECRET, hashed::Hash, sign};
+use super::{MIN_SECRET, hashed::Hash};
 
 /// Maximum length, in bytes, of a secret that is searched for in a request's headers and URL, so that it isn't
 /// stored with the event. Longer values are sets of keys, which nobody puts into a header.
@@ -48,7 +48,7 @@ impl SecretFinder {
                 secret.to_vec(),
                 BASE64_STANDARD_NO_PAD.encode(secret).into_bytes(),
                 BASE64_URL_SAFE_NO_PAD.encode(secret).into_bytes(),
-                sign::hex(secret).into_bytes(),
+                base::text::hex(secret).into_bytes(),
             ]
         };
         let mut texts: Vec<Vec<u8>> = plain.into_iter().flat_map(encodings).collect();
@@ -101,7 +101,7 @@ mod tests {
 
     #[test]
     fn secret_is_found_in_any_encoding() {
-        let hash = sign::hex(&<[u8; 32]>::from(<sha2::Sha256 as sha2::Digest>::digest(
+        let hash = base::text::hex(&<[u8; 32]>::from(<sha2::Sha256 as sha2::Digest>::digest(
             b"open sesame",
         )));
         let hashed = format!("sha256:{hash}");

@@ -5,7 +5,7 @@ use aws_lc_rs::digest::{SHA256, digest};
 use super::mac;
 use api::ingestor::HmacAlgorithm;
 use base::PayloadDigest;
-pub use base::text::hex;
+use base::text::hex;
 
 /// Returns the HMAC of a text whose parts are given one after the other.
 #[must_use]

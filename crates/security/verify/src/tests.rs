@@ -272,7 +272,7 @@ fn wrong_secret_format_is_explained() {
 #[test]
 fn password_may_be_stored_hashed() {
     // printf %s sesame-open | sha256sum
-    let hash = sign::hex(&<[u8; 32]>::from(<sha2::Sha256 as sha2::Digest>::digest(
+    let hash = base::text::hex(&<[u8; 32]>::from(<sha2::Sha256 as sha2::Digest>::digest(
         b"sesame-open",
     )));
     let entry = auth("basic", &serde_json::Map::new());
@@ -370,7 +370,7 @@ fn accepts(config: &Value, text: &str, given: &[(&str, &str)], now: i64) -> bool
     let signature = sign::mac(algorithm, b"long enough", &[text.as_bytes()]);
     let signature = match config["encoding"].as_str() {
         Some("base64") => STANDARD.encode(signature),
-        _ => sign::hex(&signature),
+        _ => base::text::hex(&signature),
     };
     let given = given.iter();
     let given = given.map(|(name, value)| ((*name).to_owned(), value.replace("{}", &signature)));
@@ -467,7 +467,7 @@ fn id_is_read_from_json_body() {
 proptest! {
     #[test]
     fn hex_round_trips(bytes in prop::collection::vec(any::<u8>(), 0..40)) {
-        let text = sign::hex(&bytes);
+        let text = base::text::hex(&bytes);
         let mut out = vec![0; bytes.len()];
         prop_assert_eq!(decode_lower_hex(text.as_bytes(), &mut out), Some(()));
         prop_assert_eq!(&out, &bytes);

@@ -6,6 +6,7 @@
 //! ```
 
 use api::ingestor::{Auth, HmacAlgorithm, ZenAuth};
+use base::text::hex;
 use sha2::{Digest as _, Sha256};
 
 use super::{
@@ -16,7 +17,6 @@ use super::{
     request::{Outgoing, Request},
     required_header,
     scheme::{Header, HeadersResult, KeyMaterial, Scheme, SchemeInfo, SecretFormat, to_headers},
-    sign::hex,
 };
 
 /// Version of the headers that senders sign in the scheme `zen`. No other version exists.

@@ -74,7 +74,7 @@ async fn the_providers_libraries_accept_what_is_forwarded_during_a_rotation() {
     let body = r#"{"id":"evt_1"}"#;
     let query = format!(
         "?bodySHA256={}",
-        sign::hex(&<sha2::Sha256 as sha2::Digest>::digest(body))
+        base::text::hex(&<sha2::Sha256 as sha2::Digest>::digest(body))
     );
     let headers = [
         ("svix-id", "msg_1"),

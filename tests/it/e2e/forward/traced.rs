@@ -1,12 +1,12 @@
 //! Tests the span `deliver` as a collector decodes it, against the requests that a service has got.
 
+use base::text::hex;
 use http::{HeaderMap, Uri};
 use opentelemetry_proto::tonic::{
     common::v1::any_value::Value,
     trace::v1::{Span, span::SpanKind, status::StatusCode},
 };
 use serde_json::json;
-use verify::sign::hex;
 
 use super::{Service, Shop};
 use crate::{

@@ -213,7 +213,7 @@ async fn the_example_of_the_readme_reaches_the_service_with_stripes_signature() 
             .unwrap();
         let signed: [&[u8]; 3] = [time.as_bytes(), b".", body];
         let mac = sign::mac(HmacAlgorithm::Sha256, secret.as_bytes(), &signed);
-        signature == format!("t={time},v1={}", sign::hex(&mac))
+        signature == format!("t={time},v1={}", base::text::hex(&mac))
     };
     assert!(is_signed_with(secret, &service.until_it_has(1).await[0]));
 

@@ -388,7 +388,7 @@ async fn kills_during_rotations_leave_one_hook_that_sends() {
     .await;
     let endpoint = format!("{}/hooks/shop/hook", fleet.balancer.url);
     let key = <sha2::Sha256 as sha2::Digest>::digest(format!("{endpoint}{}", secret(kills + 1)));
-    let url = format!("{endpoint}?key={}", sign::hex(&key[..4]));
+    let url = format!("{endpoint}?key={}", base::text::hex(&key[..4]));
     let hook = found("only the right hook is left", async || {
         sleep(Duration::from_millis(50)).await;
         assert_ne!(fleet.gitea.sending_hooks().await, [0; 0]);

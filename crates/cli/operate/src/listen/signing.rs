@@ -158,7 +158,7 @@ fn create_secret(path: &Path) -> io::Result<()> {
         .mode(0o600)
         .open(&draft)?;
     // These 48 hex digits are base64, too, as Standard Webhooks wants it.
-    writeln!(file, "whsec_{}", verify::sign::hex(&random))?;
+    writeln!(file, "whsec_{}", base::text::hex(&random))?;
     let linked = fs::hard_link(&draft, path);
     fs::remove_file(&draft)?;
     linked.or_else(|error| if path.exists() { Ok(()) } else { Err(error) })

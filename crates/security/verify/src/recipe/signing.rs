@@ -1,6 +1,7 @@
 //! Signs a request by a recipe, as its sender would.
 
 use api::ingestor::{HmacAuth, HmacEncoding, Separator, TimestampFormat};
+use base::text::hex;
 use base64::{
     Engine as _,
     prelude::{BASE64_STANDARD, BASE64_URL_SAFE, BASE64_URL_SAFE_NO_PAD},
@@ -12,7 +13,6 @@ use super::{Recipe, ValueSource, template::Values};
 use crate::{
     request::Outgoing,
     scheme::{HeadersResult, to_headers},
-    sign::hex,
 };
 
 /// Function that signs a text, which is given in pieces.
