@@ -247,18 +247,18 @@ pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
     let mut fields = FieldReader(payload);
     let ingestor = fields.text()?;
     let tally = Tally {
-        requests: fields.u64()?,
-        replays: fields.u64()?,
-        observed: fields.u64()?,
-        filtered: fields.u64()?,
-        deduplicated: fields.u64()?,
-        dead_lettered: fields.u64()?,
-        damaged: fields.u64()?,
+        requests: fields.count()?,
+        replays: fields.count()?,
+        observed: fields.count()?,
+        filtered: fields.count()?,
+        deduplicated: fields.count()?,
+        dead_lettered: fields.count()?,
+        damaged: fields.count()?,
         items: ItemTally {
-            observed: fields.u64()?,
-            filtered: fields.u64()?,
-            deduplicated: fields.u64()?,
-            dead_lettered: fields.u64()?,
+            observed: fields.count()?,
+            filtered: fields.count()?,
+            deduplicated: fields.count()?,
+            dead_lettered: fields.count()?,
         },
         // These two are not stored, because they follow from the queue.
         backlog: 0,
@@ -284,4 +284,29 @@ pub(super) fn read_snapshot(payload: &[u8]) -> Option<IngestorSnapshot<'_>> {
 /// Decodes the entry for a deleted Ingestor into its UID.
 pub(super) fn read_deletion(payload: &[u8]) -> Option<&str> {
     std::str::from_utf8(payload).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_snapshot_whose_counts_would_overflow_is_damage() {
+        let is_read = |requests| {
+            let snapshot = IngestorSnapshot {
+                ingestor: "a",
+                tally: Tally {
+                    requests,
+                    ..Tally::default()
+                },
+                current_spec: None,
+                is_deleted: false,
+            };
+            let mut payload = Vec::new();
+            put_snapshot(&mut payload, &snapshot);
+            read_snapshot(&payload) == Some(snapshot)
+        };
+        assert!(is_read(1 << 50));
+        assert!(!is_read(u64::MAX));
+    }
 }

@@ -31,6 +31,10 @@ pub(super) const FORMATS: RangeInclusive<u8> = PLAIN_FORMAT..=COMPRESSED_FORMAT;
 const SEGMENT_MAGIC: [u8; 7] = *b"ZENWAL\x00";
 const BATCH_MAGIC: u32 = 0x5a46_4254;
 
+/// No position or count of a journal gets beyond it: that takes 2,000 years at a million events a second. A higher one
+/// is damage, even with a right checksum, so that nothing overflows which adds to them.
+pub(super) const MAX_COUNT: u64 = 1 << 56;
+
 /// Number of a segment, which is a file of the journal. The file is named after it.
 pub(super) type SegmentId = u32;
 
@@ -52,10 +56,8 @@ pub(super) fn parse_id_file_name(name: &str) -> Option<SegmentId> {
 }
 
 pub(super) fn parse_file_name(name: &str) -> Option<SegmentId> {
-    let digits = name
-        .strip_suffix(".segment")
-        .filter(|digits| digits.len() == 8)?;
-    u32::from_str_radix(digits, 16).ok()
+    let id = u32::from_str_radix(name.strip_suffix(".segment")?, 16).ok()?;
+    (file_name(id) == name).then_some(id)
 }
 
 /// Where an entry of the journal is on disk.
@@ -215,14 +217,17 @@ impl SegmentHeader {
         let format = Self::format(bytes).filter(|it| FORMATS.contains(it))?;
         let segment = u32::from_le_bytes(array_at(bytes, 24)?);
         let len = u64::from_le_bytes(array_at(bytes, 32)?);
-        Some(Self {
+        let header = Self {
             format,
             log: LogId(u32::from_le_bytes(array_at(bytes, 8)?)),
             id: u32::from_le_bytes(array_at(bytes, 12)?),
             salt: u64::from_le_bytes(array_at(bytes, 16)?),
             previous: (segment != 0).then_some(SegmentEnd { segment, len }),
             next_position: u64::from_le_bytes(array_at(bytes, 40)?),
-        })
+        };
+        // Recovery follows the links, and would never leave a circle.
+        let links_back = header.previous.is_none_or(|end| end.segment < header.id);
+        (links_back && header.next_position <= MAX_COUNT).then_some(header)
     }
 }
 
@@ -277,10 +282,11 @@ impl EntryHeader {
             return None;
         }
         let [code] = array_at(bytes, 4)?;
+        let position = u64::from_le_bytes(array_at(bytes, 8)?);
         Some(Self {
             len: u32::from_le_bytes(array_at(bytes, 0)?),
             kind: EntryKind::from_code(code)?,
-            position: u64::from_le_bytes(array_at(bytes, 8)?),
+            position: (position <= MAX_COUNT).then_some(position)?,
             payload_crc: u32::from_le_bytes(array_at(bytes, 16)?),
         })
     }
@@ -389,5 +395,30 @@ mod tests {
         assert_eq!(parse_file_name(&file_name(0xabc)), Some(0xabc));
         assert_eq!(parse_file_name("lock"), None);
         assert_eq!(parse_file_name("1.segment"), None);
+        assert_eq!(parse_file_name("+0000001.segment"), None);
+        assert_eq!(parse_file_name("ffffffff.segment"), None);
+    }
+
+    #[test]
+    fn a_header_that_no_writer_makes_is_damage() {
+        let is_read = |segment, next_position| {
+            let header = SegmentHeader {
+                format: PLAIN_FORMAT,
+                log: LogId(7),
+                salt: 1,
+                id: 5,
+                previous: Some(SegmentEnd { segment, len: 64 }),
+                next_position,
+            };
+            SegmentHeader::decode(&header.encode()).is_some()
+        };
+        assert!(is_read(4, MAX_COUNT));
+        assert!(!is_read(5, 1), "it links to itself");
+        assert!(!is_read(6, 1), "it links to a later one");
+        assert!(!is_read(4, u64::MAX));
+
+        let (seed, mut bytes) = (CrcSeed::for_log(1), Vec::new());
+        push_entry(&mut bytes, seed, EntryKind::Event, u64::MAX, &[], 0);
+        assert_eq!(decode_entry(&bytes, seed), None);
     }
 }

@@ -478,7 +478,7 @@ impl State {
         let stored = buckets
             .filter_map(|bucket| self.index.stored_claim(bucket))
             .map(|(epoch, _)| epoch.0);
-        self.last_epoch = stored.max().unwrap_or(0).max(self.last_epoch) + 1;
+        self.last_epoch = stored.fold(self.last_epoch, u64::max).saturating_add(1);
         Epoch(self.last_epoch)
     }
 

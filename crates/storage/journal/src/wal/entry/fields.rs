@@ -1,5 +1,6 @@
 //! Reads and writes the fields of entries: little-endian numbers, length-prefixed strings and lists. Never panics.
 
+use crate::wal::format::MAX_COUNT;
 use base::Millis;
 
 pub(super) fn put_prefixed(out: &mut Vec<u8>, bytes: &[u8]) {
@@ -47,6 +48,11 @@ impl<'a> FieldReader<'a> {
 
     pub(super) fn u64(&mut self) -> Option<u64> {
         self.array().map(u64::from_le_bytes)
+    }
+
+    /// Reads a number of events or items.
+    pub(super) fn count(&mut self) -> Option<u64> {
+        self.u64().filter(|count| *count <= MAX_COUNT)
     }
 
     pub(super) fn millis(&mut self) -> Option<Millis> {

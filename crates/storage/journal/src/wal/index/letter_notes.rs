@@ -75,7 +75,7 @@ impl QueueNotes {
 
     fn sum_of_losses(&self) -> Option<RemovedLetters> {
         let add = |one: RemovedLetters, other: RemovedLetters| RemovedLetters {
-            count: one.count + other.count,
+            count: one.count.saturating_add(other.count),
             last_at: one.last_at.max(other.last_at),
             highest_position: one.highest_position.max(other.highest_position),
         };
@@ -85,7 +85,7 @@ impl QueueNotes {
 
 impl Removal {
     fn add(&mut self, age: LetterAge, count: u64) {
-        self.count += count;
+        self.count = self.count.saturating_add(count);
         self.newest = self.newest.max(age);
         self.highest_position = self.highest_position.max(age.1);
     }
@@ -233,5 +233,26 @@ impl Index {
         uids.into_iter()
             .map(|uid| (uid.clone(), counts_of(uid)))
             .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The file of the notes has no checksum.
+    #[test]
+    fn stored_counts_overflow_nothing() {
+        let mut removal = Removal {
+            count: u64::MAX,
+            ..Removal::default()
+        };
+        removal.add(LetterAge::default(), 1);
+        let notes = QueueNotes {
+            discarded: None,
+            evicted: Some(removal),
+            dropped: [(LetterKind::WhenInvalid, removal)].into(),
+        };
+        assert_eq!(notes.sum_of_losses().unwrap().count, u64::MAX);
     }
 }

@@ -1,7 +1,10 @@
 //! Completes the index while the journal is read at start.
 
 use super::{Index, tally::reconcile_after_loss, to_u64};
-use crate::{Tally, wal::entry::IngestorSnapshot};
+use crate::{
+    Tally,
+    wal::{entry::IngestorSnapshot, format::MAX_COUNT},
+};
 use base::Millis;
 
 impl Index {
@@ -44,12 +47,11 @@ impl Index {
             self.evict_excess_keys(ingestor_id);
         }
         self.id_files.finish_recovery();
-        let mut damaged = 0;
         self.changed_counts.note_all();
         for ingestor in &mut self.ingestors {
             ingestor.queue.sort_after_recovery();
-            damaged += reconcile_after_loss(&mut ingestor.tally, to_u64(ingestor.queue.len()));
+            let damaged = reconcile_after_loss(&mut ingestor.tally, to_u64(ingestor.queue.len()));
+            self.damaged_events = (self.damaged_events + damaged).min(MAX_COUNT);
         }
-        self.damaged_events += damaged;
     }
 }
