@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{
     Scope,
     lexer::{self, SyntaxError, Token},
+    pattern::{MAX_WIDE_CLASSES, wide_classes},
     tree::{Kind, Node, Operator},
 };
 
@@ -22,6 +23,7 @@ type ParseResult = Result<Node, SyntaxError>;
 /// Parses an expression. `locals` are extra names, whose values `eval::evaluate` takes in the same order.
 pub(super) fn parse(text: &str, scope: Scope, locals: Vec<Arc<str>>) -> ParseResult {
     let tokens = lexer::tokenize(text)?;
+    check_wide_classes(&tokens)?;
     let mut parser = Parser {
         tokens,
         position: 0,
@@ -34,6 +36,25 @@ pub(super) fn parse(text: &str, scope: Scope, locals: Vec<Arc<str>>) -> ParseRes
         lexer::Kind::End => Ok(node),
         other => parser.error(format!("{} is not expected here", describe_token(other))),
     }
+}
+
+/// Refuses patterns that would take seconds to compile, before the first of them is compiled.
+fn check_wide_classes(tokens: &[Token]) -> Result<(), SyntaxError> {
+    let mut count = 0;
+    for token in tokens {
+        if let lexer::Kind::String(text) = &token.kind {
+            count += wide_classes(text);
+        }
+        if count > MAX_WIDE_CLASSES {
+            return Err(SyntaxError {
+                offset: token.offset,
+                message: format!(
+                    "the patterns ignore the case of more than {MAX_WIDE_CLASSES} wide classes, such as [a\\S], which takes too long to compile: use lowerAscii() instead of (?i)"
+                ),
+            });
+        }
+    }
+    Ok(())
 }
 
 pub(super) struct Parser {

@@ -12,6 +12,12 @@ const MAX_LENGTH: usize = 512;
 /// many steps are subtracted from the event's budget for CEL expressions.
 const SIZE_LIMITS_KIB: [usize; 6] = [2, 4, 8, 16, 32, 64];
 
+/// Maximum of [`wide_classes`] in all patterns of one CEL expression.
+pub(super) const MAX_WIDE_CLASSES: usize = 32;
+
+/// A range that ends below it has few characters. It lies behind the alphabets of Europe.
+const FIRST_FAR_CHAR: char = '\u{3000}';
+
 /// A compiled regular expression. It is compiled once with its CEL expression, since patterns are constants.
 #[derive(Clone, Debug)]
 pub(super) struct Pattern {
@@ -103,6 +109,41 @@ impl Pattern {
         }
         Ok(found)
     }
+}
+
+/// Returns how often, at most, compiling a pattern adds the other case to a class with much of Unicode. Each time takes
+/// milliseconds, which no size limit sees: the compiler looks at each character, and again for each bracket around it.
+pub(super) fn wide_classes(pattern: &str) -> usize {
+    let has_flag = |flag: char| {
+        let groups = pattern.split("(?").skip(1);
+        let mut flags = groups.filter_map(|it| it.split([')', ':', '<']).next());
+        flags.any(|it| it.contains(flag))
+    };
+    if !has_flag('i') {
+        return 0;
+    }
+    // With this flag, spaces and comments may stand between any two characters.
+    let is_loose = has_flag('x');
+    let (mut count, mut depth, mut previous) = (0, 0_usize, ' ');
+    let mut chars = pattern.chars();
+    while let Some(char) = chars.next() {
+        let escaped = (char == '\\').then(|| chars.next()).flatten();
+        let may_end_range = is_loose || previous == '-';
+        match (char, escaped) {
+            (_, Some('p' | 'P')) => count += depth + 1,
+            (_, Some('D' | 'S' | 'W')) => count += depth,
+            (_, Some('u' | 'U' | 'x')) if may_end_range => count += depth,
+            (FIRST_FAR_CHAR.., _) if may_end_range => count += depth,
+            ('^', _) => count += depth.saturating_sub(1),
+            ('[', _) => depth += 1,
+            (']', _) if !is_loose && !matches!(previous, '[' | '^') => {
+                depth = depth.saturating_sub(1);
+            }
+            _ => {}
+        }
+        previous = char;
+    }
+    count
 }
 
 /// Translates a pattern from RE2's syntax to that of the crate `regex`. `\d`, `\s`, `\w` and `\b` mean ASCII in RE2

@@ -489,3 +489,30 @@ proptest! {
         prop_assert_eq!(to_json(&value, &mut Budget::for_output()).unwrap(), read);
     }
 }
+
+#[test]
+fn patterns_that_take_seconds_to_compile_are_refused() {
+    let compile = |flags: &str, class: &str, count: usize| {
+        let term = format!("body.matches(r'{flags}{class}')");
+        Program::compile(&vec![term; count].join("||"), Scope::REQUEST)
+    };
+    for class in [
+        r"[a\S]",
+        r"[]\W]",
+        r"[a[^b]]",
+        r"\p{Any}",
+        r"[ -\x{10FFFF}]",
+        "[ -\u{10ffff}]",
+    ] {
+        let error = compile("(?i)", class, 33).unwrap_err();
+        assert!(
+            error.message.contains("more than 32 wide classes"),
+            "{error}"
+        );
+        compile("", class, 33).unwrap();
+    }
+    assert!(compile("(?i)", r"[a[a[a\S]]]", 11).is_err());
+    assert!(compile("(?xi)", r"[ ]\S]", 33).is_err());
+    compile("(?i)", r"[a\S]", 2).unwrap();
+    compile("(?i)", r"^[^a-z]\S[а-я]\W", 33).unwrap();
+}
