@@ -15,6 +15,12 @@ pub(crate) const ID_FILE_SUFFIX: &str = ".ids";
 /// Size of each block of a file but the last. A checkpoint uploads a changed block whole, and 1 GiB takes 256 requests.
 pub(crate) const BLOCK_BYTES: u64 = 4 << 20;
 
+/// No gateway writes a longer file. A volume has an entry in memory for each block of a file, also of its holes.
+const MAX_FILE_BYTES: u64 = 1 << 40;
+
+/// No epoch has more commits, so counting on from a checkpoint's can't overflow.
+const MAX_COMMIT: u64 = 1 << 56;
+
 pub(crate) const HEADS: &str = "heads";
 
 /// Changes whenever a journal is created. Reading it costs a twelfth of a listing of the heads.
@@ -160,6 +166,19 @@ impl PlacedBlock {
 }
 
 impl Checkpoint {
+    /// Reads the content of a checkpoint's object. The error says what is wrong with it.
+    pub(crate) fn parse(json: &[u8]) -> Result<Self, String> {
+        let checkpoint: Self = serde_json::from_slice(json).map_err(|error| error.to_string())?;
+        let of_files = checkpoint.files.values().map(|file| file.length);
+        let of_ends = checkpoint.ends.iter().map(|ends| ends.length);
+        let of_blocks = checkpoint.blocks().filter_map(|block| block.stored_bytes);
+        let longest = of_files.chain(of_ends).chain(of_blocks).max();
+        if checkpoint.commit > MAX_COMMIT || longest > Some(MAX_FILE_BYTES) {
+            return Err("it has a number that no gateway writes".to_owned());
+        }
+        Ok(checkpoint)
+    }
+
     pub(crate) fn placed_blocks(&self, block_bytes: u64) -> Vec<PlacedBlock> {
         let mut placed = Vec::new();
         for (path, file) in &self.files {
@@ -236,11 +255,11 @@ impl<'a> FileChange<'a> {
             let change = match rest.split_off_first()? {
                 1 => Self::Create,
                 2 => Self::Write {
-                    offset: take_number(rest)?,
+                    offset: take_offset(rest)?,
                     bytes: take_bytes(rest)?,
                 },
                 3 => Self::Truncate {
-                    length: take_number(rest)?,
+                    length: take_offset(rest)?,
                 },
                 4 => Self::Rename {
                     to: take_text(rest)?,
@@ -263,6 +282,10 @@ fn take_number(rest: &mut &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?))
 }
 
+fn take_offset(rest: &mut &[u8]) -> Option<u64> {
+    take_number(rest).filter(|offset| *offset <= MAX_FILE_BYTES)
+}
+
 fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let len = usize::try_from(take_number(rest)?).ok()?;
     rest.split_off(..len)
@@ -270,4 +293,49 @@ fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
 
 fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
     str::from_utf8(take_bytes(rest)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_commit_that_makes_a_file_endless_is_refused() {
+        let is_read = |change: FileChange<'_>| {
+            let mut commit = Vec::new();
+            change.encode("journal/a", &mut commit);
+            FileChange::decode_all(&commit).is_some()
+        };
+        for (offset, is_possible) in [(1 << 32, true), (1 << 62, false), (u64::MAX, false)] {
+            let bytes = b"a";
+            assert_eq!(is_read(FileChange::Write { offset, bytes }), is_possible);
+            assert_eq!(
+                is_read(FileChange::Truncate { length: offset }),
+                is_possible
+            );
+        }
+    }
+
+    #[test]
+    fn a_checkpoint_whose_numbers_would_overflow_is_refused() {
+        let is_read = |[commit, file_bytes, end_bytes, stored_bytes]: [u64; 4]| {
+            let block = json!({
+                "epoch": 1, "id": "a", "sha256": "00", "keyId": "k", "storedBytes": stored_bytes,
+            });
+            let checkpoint = json!({
+                "commit": commit,
+                "files": { "history/a": { "length": file_bytes, "blocks": [] } },
+                "ends": [{ "length": end_bytes, "block": block }],
+            });
+            Checkpoint::parse(checkpoint.to_string().as_bytes()).is_ok()
+        };
+        assert!(is_read([1; 4]));
+        for index in 0..4 {
+            let mut numbers = [1; 4];
+            numbers[index] = u64::MAX;
+            assert!(!is_read(numbers), "{numbers:?}");
+        }
+    }
 }

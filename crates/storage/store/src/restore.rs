@@ -48,7 +48,7 @@ impl Context {
         let name = data.checkpoint(id);
         let object = self.download(&name, CHECKPOINT_BYTES).await?;
         let json = self.keys().decrypt(&name, object);
-        serde_json::from_slice(&json.map_err(Fault::Damaged)?)
+        Checkpoint::parse(&json.map_err(Fault::Damaged)?)
             .map_err(|error| Fault::Damaged(format!("{name} isn't a checkpoint: {error}")))
     }
 
