@@ -163,6 +163,23 @@ impl Summary {
     pub(crate) fn from_file(mut content: Bytes) -> Option<Self> {
         let checksum = content.split_off(content.len().checked_sub(size_of::<u32>())?);
         let is_whole = *checksum == crc32c::crc32c(&content).to_be_bytes();
-        is_whole.then(|| Self::decode(content).ok())?
+        let summary = is_whole.then(|| Self::decode(content).ok())??;
+        let is_possible = summary.files.iter().all(FileSummary::has_possible_stripes);
+        is_possible.then_some(summary)
+    }
+}
+
+impl FileSummary {
+    /// Returns whether the stripes follow each other within the file. A search takes memory for all that they name.
+    fn has_possible_stripes(&self) -> bool {
+        let end_of = |previous_end: u64, stripe: &Stripe| {
+            let bytes = stripe.end.checked_sub(stripe.start)?;
+            let is_possible = previous_end <= stripe.start
+                && stripe.count <= bytes
+                && stripe.last_position < u64::MAX;
+            is_possible.then_some(stripe.end)
+        };
+        let end = self.stripes.iter().try_fold(0, end_of);
+        end.is_some_and(|end| end <= self.len)
     }
 }

@@ -3,6 +3,7 @@
 mod attempts;
 mod erasure;
 mod identities;
+mod impossible_files;
 mod partial_rounds;
 mod slow_reads;
 mod summaries;

@@ -30,9 +30,9 @@ use decide::text::clip;
 use delivery::attempts::{AttemptLine, accepted_at_of};
 use reports::facts::{ForwardProblem, HistoryState};
 
-/// Time by which an event may have been accepted before the beginning of its file, in milliseconds. A webhook's events
-/// are never further out of order, unless a clock jumps.
-const DISORDER_MS: i64 = 60_000;
+/// Time by which an event may have been accepted before the beginning of its file. A webhook's events are never
+/// further out of order, unless a clock jumps.
+const DISORDER: Duration = Duration::from_mins(1);
 
 /// Time by which a new history's `since` may follow its first event, although none is missing.
 const START_LAG: Duration = Duration::from_secs(10);
@@ -200,7 +200,7 @@ impl IngestorFiles {
         let fits = |(file, len): &(Extent, u64)| {
             // `keepFor` may be shorter than it was when the file began.
             let to = file.to.min(file.from.plus(self.span()));
-            *len < file_bytes && file.from.0 - DISORDER_MS <= batch.from.0 && batch.to <= to
+            *len < file_bytes && file.from.minus(DISORDER) <= batch.from && batch.to <= to
         };
         let may_go_on = is_next && self.files.back().is_some_and(fits);
         let (file, len) = match may_go_on.then(|| self.open_last(folder)).transpose()? {
@@ -282,7 +282,7 @@ impl IngestorFiles {
     fn file_for(&self, accepted_at: Millis) -> Option<Extent> {
         let mut files = self.files.iter().map(|(file, _)| *file);
         let oldest = files.clone().next()?;
-        let may_be_in_oldest = oldest.from.0 - DISORDER_MS <= accepted_at.0;
+        let may_be_in_oldest = oldest.from.minus(DISORDER) <= accepted_at;
         let found = files.rfind(|file| file.from <= accepted_at);
         found.or_else(|| may_be_in_oldest.then_some(oldest))
     }
@@ -387,7 +387,7 @@ impl IngestorFiles {
     /// Records that events up to this time of acceptance may be missing. Returns false if that was known.
     pub(super) fn lose_until(&mut self, accepted_at: Millis) -> bool {
         let is_new = self.since <= accepted_at;
-        self.since = self.since.max(Millis(accepted_at.0 + 1));
+        self.since = self.since.max(Millis(accepted_at.0.saturating_add(1)));
         is_new
     }
 
@@ -458,5 +458,6 @@ impl IngestorFiles {
 
 fn round_up(time: Millis, step: Duration) -> Millis {
     let step_ms = Millis(0).plus(step).0;
-    Millis(time.0 + (-time.0).rem_euclid(step_ms))
+    let missing = (step_ms - time.0.rem_euclid(step_ms)) % step_ms;
+    Millis(time.0.saturating_add(missing))
 }

@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, io};
 
-use super::{DISORDER_MS, IngestorFiles};
+use super::{DISORDER, IngestorFiles};
 use crate::{
     erasure::{Erasure, without_attempts},
     names::FileName,
@@ -15,11 +15,11 @@ impl IngestorFiles {
     pub(in crate::store) fn concerned_by(&self, erasure: &Erasure) -> Vec<(bool, u64)> {
         let may_have_event = |index: usize| {
             let latest = self.files.get(index + 1).map(|(next, _)| next.from);
-            let latest = latest.map_or(Millis(i64::MAX), |it| Millis(it.0 + DISORDER_MS));
+            let latest = latest.map_or(Millis(i64::MAX), |it| it.plus(DISORDER));
             self.files.get(index).is_some_and(|(file, _)| {
                 // The next file may begin with events that were held up, and are older than this one's.
                 let own_end = self.known_ends.get(&file.position).unwrap_or(&file.to);
-                erasure.has_event_within(Millis(file.from.0 - DISORDER_MS), latest.max(*own_end))
+                erasure.has_event_within(file.from.minus(DISORDER), latest.max(*own_end))
             })
         };
         let (mut found, mut is_late_enough) = (Vec::new(), false);

@@ -1,6 +1,6 @@
 //! Describes the files of one Ingestor to readers, which hold no lock.
 
-use super::{DISORDER_MS, IngestorFiles};
+use super::{DISORDER, IngestorFiles};
 use crate::names::FileName;
 use base::{IngestorUid, Millis, Position};
 
@@ -68,7 +68,7 @@ impl IngestorFiles {
         let next_beginning = beginnings.find(|from| *from >= file.from);
         let end = next_beginning.map_or(bound, |from| bound.min(from));
         let latest = if self.is_in_order_of_time() && next.is_some_and(|it| it.from >= file.from) {
-            bound.min(Millis(end.0 + DISORDER_MS))
+            bound.min(end.plus(DISORDER))
         } else {
             bound
         };
@@ -89,7 +89,7 @@ impl IngestorFiles {
             positions: file.position..next.map_or(Position(u64::MAX), |next| next.position),
             count: next_number.unwrap_or(ended).saturating_sub(file.number),
             from: file.from,
-            earliest: Millis(file.from.0 - DISORDER_MS),
+            earliest: file.from.minus(DISORDER),
             latest,
             latest_by_name: file.to,
             end,
