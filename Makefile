@@ -50,7 +50,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -82,7 +82,7 @@ check-quick: check-format crates ## Formatting and lints of the product alone, w
 	$(CARGO) clippy --bin zen-fabric --all-features -- -D warnings
 
 check-shell:
-	shellcheck --severity=warning --external-sources .ci/run lab/scripts/*.sh tools/*.sh deploy/regions/*.sh
+	shellcheck --severity=warning --external-sources .ci/run fuzz/*.sh lab/scripts/*.sh tools/*.sh deploy/regions/*.sh
 
 check-page:
 	./tools/page.sh
@@ -94,11 +94,13 @@ crates:
 fmt: ## Format the Rust code and the web UI's scripts
 	$(CARGO) fmt --all
 	$(CARGO) fmt --manifest-path chaos/rival/Cargo.toml
+	$(CARGO) fmt --manifest-path fuzz/Cargo.toml
 	./tools/page.sh --format
 
 check-format:
 	$(CARGO) fmt --all -- --check
 	$(CARGO) fmt --manifest-path chaos/rival/Cargo.toml -- --check
+	$(CARGO) fmt --manifest-path fuzz/Cargo.toml -- --check
 
 lint: lint-code test-docs
 
@@ -116,6 +118,16 @@ lint-code: crates
 # The rival has its own versions of kube and k8s-openapi. Checking them takes over a CPU-minute, so `make test-long` does it.
 lint-rival:
 	$(CARGO) clippy --locked --manifest-path chaos/rival/Cargo.toml --target-dir target/chaos/rival -- -D warnings
+
+# The fuzz targets begin with the versions that the product has locked.
+fuzz/Cargo.lock: Cargo.lock
+	cp Cargo.lock $@
+
+lint-fuzz: fuzz/Cargo.lock
+	$(CARGO) clippy --manifest-path fuzz/Cargo.toml --target-dir target/fuzz/lint -- -D warnings
+
+fuzz: lint-fuzz ## Fuzz each of our parsers for FOR seconds (default 600), under a cap on memory; T=cel: that one of fuzz/targets alone. Needs cargo-fuzz and a C++ compiler
+	./fuzz/run.sh $(or $(FOR),600) $(T)
 
 test: test-programs ## Test the whole product; needs Rust and a C compiler alone. T=filter: the tests with that in their name
 	@# Side by side, because most tests wait.

@@ -37,6 +37,8 @@ mod store;
 mod summary;
 pub mod tap;
 mod teams;
+#[cfg(feature = "testing")]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 mod undelivered;

@@ -48,7 +48,7 @@ const FRAMING: Framing = Framing {
 };
 
 impl Framing {
-    fn of(first_byte: u8) -> Option<Self> {
+    pub(crate) fn of(first_byte: u8) -> Option<Self> {
         [FRAMING, FRAMING_1]
             .into_iter()
             .find(|it| it.first_byte == first_byte)

@@ -1,6 +1,7 @@
 //! Lets a simulation run real keepers on a store and caches in memory. It decides how long each request takes.
 
 pub mod handover;
+pub mod reading;
 
 use std::{collections::BTreeMap, fmt, io, path::PathBuf, sync::Arc};
 
@@ -19,6 +20,7 @@ use crate::{
     head::DiskSpace,
     keys::Keys,
     objects::{Listed, Object, Objects, Prefixed, Request},
+    volume::Volume,
 };
 
 /// One direction of a request to the store.
@@ -284,13 +286,19 @@ impl HeldJournal {
 
     /// Fetches the blocks of the history, which its first use would do.
     pub async fn load_history(&self) -> io::Result<()> {
-        let (volume, mut blocks) = (&self.volume, Vec::new());
-        for name in volume.names(Area::History) {
-            let path = Area::History.path(&name);
-            let node = volume.node(&path)?;
-            let unchecked = node.meta.lock().layout.unchecked(0..u64::from(u32::MAX));
-            blocks.extend(unchecked.into_iter().map(|index| (path.clone(), index)));
-        }
+        let (volume, blocks) = (&self.volume, history_blocks(&self.volume)?);
         Ok(volume.unless_aborted(volume.load_all(blocks)).await?)
     }
+}
+
+/// Returns the blocks of the history that aren't loaded yet.
+fn history_blocks(volume: &Volume) -> io::Result<Vec<(String, usize)>> {
+    let mut blocks = Vec::new();
+    for name in volume.names(Area::History) {
+        let path = Area::History.path(&name);
+        let node = volume.node(&path)?;
+        let unchecked = node.meta.lock().layout.unchecked(0..u64::from(u32::MAX));
+        blocks.extend(unchecked.into_iter().map(|index| (path.clone(), index)));
+    }
+    Ok(blocks)
 }

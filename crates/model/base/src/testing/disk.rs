@@ -32,6 +32,8 @@ pub struct Faults {
     pub crash_after: Option<u64>,
     /// Capacity of the simulated disk in bytes. Writes beyond it fail with ENOSPC. `None`: no limit.
     pub capacity: Option<u64>,
+    /// Size beyond which no file grows. Writes and truncations beyond it fail with EFBIG. `None`: no limit.
+    pub file_bytes: Option<u64>,
 }
 
 /// A disk in memory that simulates faults and power cuts. Clones share the disk.
@@ -215,6 +217,13 @@ impl SimState {
         u64::try_from(self.file_ids.values().map(bytes).sum::<usize>()).unwrap_or(u64::MAX)
     }
 
+    fn check_file_size(&self, len: u64) -> io::Result<()> {
+        match self.faults.file_bytes {
+            Some(limit) if len > limit => Err(io::ErrorKind::FileTooLarge.into()),
+            _ => Ok(()),
+        }
+    }
+
     fn check_capacity(&self, more_bytes: u64) -> io::Result<()> {
         match self.faults.capacity {
             Some(capacity) if self.used_bytes() + more_bytes > capacity => {
@@ -357,7 +366,8 @@ impl DiskFile for SimFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.run_operation(|sim, id| {
             let len = u64::try_from(sim.file(id)?.visible.len()).unwrap_or(u64::MAX);
-            let end = offset + u64::try_from(bytes.len()).unwrap_or(u64::MAX);
+            let end = offset.saturating_add(u64::try_from(bytes.len()).unwrap_or(u64::MAX));
+            sim.check_file_size(end)?;
             let percent = sim.faults.write;
             let result = if sim.rng.chance(percent) {
                 Err(simulated_error("write"))
@@ -424,6 +434,7 @@ impl DiskFile for SimFile {
 
     fn truncate(&self, len: u64) -> io::Result<()> {
         self.run_operation(|sim, id| {
+            sim.check_file_size(len)?;
             let len = to_usize(len);
             sim.file(id)?.record_change(PendingWrite::Truncate { len });
             Ok(())

@@ -84,7 +84,7 @@ impl Store {
     }
 
     /// Returns the states of all histories.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub(crate) fn states(&self, now: Millis) -> HashMap<IngestorUid, HistoryState> {
         let kept = self.ingestors.iter().filter(|(_, files)| !files.is_removed);
         kept.map(|(uid, files)| (uid.clone(), files.state(now)))
