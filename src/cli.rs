@@ -124,6 +124,12 @@ enum Command {
     Config(config::Args),
     /// Print a completion script for a shell
     Completions(completions::Args),
+    /// Print the version of this program
+    Version {
+        /// Changes nothing: users of kubectl type it
+        #[arg(long, hide = true)]
+        client: bool,
+    },
 }
 
 /// Returns the definition of the whole command line.
@@ -225,6 +231,10 @@ fn dispatch(
         Command::Ring(args) => block_on(ring::run(&args, &environment, streams)),
         Command::Config(args) => config::run(&args, environment, streams),
         Command::Completions(args) => completions::run(&args, streams),
+        Command::Version { .. } => {
+            write!(streams.out, "{}", self::command().render_version())?;
+            Ok(Exit::Success)
+        }
     }
 }
 

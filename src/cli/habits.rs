@@ -25,7 +25,6 @@ pub(super) fn rewrite(args: impl IntoIterator<Item = OsString>) -> Vec<OsString>
         match arg.to_str() {
             Some("--dry-run=client" | "--dry-run=server") => line.push("--dry-run".into()),
             Some("--dry-run=none") => {}
-            Some("version") if line.len() == 1 => line.push("--version".into()),
             Some(text)
                 if follows_describe
                     && let Some((kind @ ("event" | "destination"), name)) =

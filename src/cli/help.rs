@@ -32,7 +32,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
         "Special cases that get, retry, resend and ui don't cover",
         &["events", "history", "page"],
     ),
-    ("Other", &["contract", "completions"]),
+    ("Other", &["contract", "completions", "version"]),
 ];
 
 /// The flags that a trial needs, with which the help of `dev` begins.

@@ -1,13 +1,13 @@
 //! Adds the right command to the error about one that users know from other tools.
 
-use std::ffi::OsString;
+use std::{ffi::OsString, path::Path};
 
 use clap::{
     Error,
     error::{ContextKind, ContextValue},
 };
 
-use command::output::shell_word;
+use command::{dev_cluster::DEV_KUBECONFIG, output::shell_word};
 
 /// Commands that no typo may lead to: one declares events lost, and the other is internal.
 const NEVER_SUGGESTED: [&str; 2] = ["abandon", "relay"];
@@ -21,9 +21,6 @@ const RESOURCES: [(&str, &[&str]); 6] = [
     ("remediationrules", &["rrule", "rule"]),
     ("shardmaps", &["smap"]),
 ];
-
-/// Flags of `get` and `describe` that kubectl doesn't have.
-const OWN_FLAGS: [&str; 2] = ["--data-dir", "--fleet-namespace"];
 
 const SEND_KEPT_EVENTS: &str = "to send past events to a URL, run: zen-fabric get events --payloads --since TIME -n NAMESPACE | zen-fabric send --data - --url URL";
 
@@ -69,22 +66,28 @@ fn for_command(words: &[&str], unknown: &str) -> Vec<String> {
     };
     let (remediation, event) = ("NAMESPACE/NAME", "ID -n NAMESPACE");
     match (words.first().copied(), unknown, rest.as_slice()) {
-        (Some("undo"), _, own) => vec![tip(
+        (Some("undo" | "rollback"), _, own) => vec![tip(
             "undo a remediation",
             "approve --undo",
             own,
             remediation,
         )],
-        (Some("deny"), _, own) => vec![tip(
+        (Some("deny" | "reject"), _, own) => vec![tip(
             "deny a remediation",
             "approve --deny",
             own,
             remediation,
         )],
-        (Some("replay"), _, own) => vec![
+        (Some("replay" | "redeliver"), _, own) => vec![
             tip("send a delivered event again", "resend", own, event),
             tip("deliver a waiting or failed one", "retry", own, event),
         ],
+        (Some("pause"), _, own) => vec![tip(
+            "pause deliveries",
+            "suspend",
+            own,
+            "DESTINATION -n NAMESPACE",
+        )],
         (_, "skip", ["events", own @ ..]) => {
             vec![tip("give up a waiting event", "cancel", own, event)]
         }
@@ -116,22 +119,30 @@ fn for_argument(words: &[&str], unknown: &str) -> Vec<String> {
             "to choose one of the Ingestor's Destinations, use --destination NAME".to_owned(),
             SEND_KEPT_EVENTS.to_owned(),
         ],
+        (Some("listen"), "--forward-to") => vec!["to name the service, use --to".to_owned()],
         (Some("listen"), "--since") => vec![SEND_KEPT_EVENTS.to_owned()],
+        (Some("send"), "-n" | "--namespace") => for_send("NAME", "URL"),
         (Some("send"), word) if words.get(1) == Some(&word) && !word.starts_with('-') => {
-            let (sender, url) = if word.contains("://") {
-                ("NAME".to_owned(), shell_word(word))
+            if word.contains("://") {
+                for_send("NAME", &shell_word(word))
+            } else if word.contains('/') {
+                // That is an Ingestor, whose name needn't be its sender's.
+                for_send("NAME", "URL")
             } else {
-                (shell_word(word), "URL".to_owned())
-            };
-            vec![
-                format!(
-                    "to send a sender's sample event, run: zen-fabric send --sender {sender} --secret SECRET --url {url}"
-                ),
-                "to see the Ingestors' URLs, run: kubectl get ingestors -A".to_owned(),
-            ]
+                for_send(&shell_word(word), "URL")
+            }
         }
         _ => Vec::new(),
     }
+}
+
+fn for_send(sender: &str, url: &str) -> Vec<String> {
+    vec![
+        format!(
+            "to send a sender's sample event, run: zen-fabric send --sender {sender} --secret SECRET --url {url}"
+        ),
+        "to see the Ingestors' URLs, run: kubectl get ingestors -A".to_owned(),
+    ]
 }
 
 /// Returns the command `start` with the user's `own` arguments if it takes them, and otherwise with `placeholders`.
@@ -152,20 +163,26 @@ fn for_kubectl(verb: &str, object: &str, own: &[&str]) -> Option<String> {
     let (resource, _) = RESOURCES.into_iter().find(|(resource, others)| {
         resource.strip_suffix('s').is_some_and(is_meant) || others.iter().any(|it| is_meant(it))
     })?;
-    let mut line = vec!["kubectl", verb, resource];
-    line.extend((!name.is_empty()).then_some(name));
+    let mut line = vec!["kubectl".to_owned(), verb.to_owned(), resource.to_owned()];
+    line.extend((!name.is_empty()).then(|| shell_word(name)));
     let mut own = own.iter().copied();
     while let Some(word) = own.next() {
-        if OWN_FLAGS.contains(&word) {
-            own.next();
-        } else if !OWN_FLAGS.iter().any(|flag| word.starts_with(flag)) {
-            line.push(word);
+        let (flag, value) = word
+            .split_once('=')
+            .map_or((word, None), |(flag, value)| (flag, Some(value)));
+        if !matches!(flag, "--data-dir" | "--fleet-namespace") {
+            line.push(shell_word(word));
+        } else if let Some(folder) = value.or_else(|| own.next())
+            && flag == "--data-dir"
+        {
+            // Without it, kubectl would ask another cluster than that of `dev`.
+            let kubeconfig = Path::new(folder).join(DEV_KUBECONFIG);
+            line.extend([
+                "--kubeconfig".to_owned(),
+                shell_word(&kubeconfig.to_string_lossy()),
+            ]);
         }
     }
-    let line = line
-        .into_iter()
-        .map(shell_word)
-        .collect::<Vec<_>>()
-        .join(" ");
+    let line = line.join(" ");
     Some(format!("these are Kubernetes objects, so run: {line}"))
 }

@@ -253,6 +253,7 @@ fn flags_are_those_of_kubectl() {
         "certify",
         "region drain",
         "region undrain",
+        "version",
     ];
     for (words, command) in leaf_commands() {
         let flag = |long| {
@@ -367,7 +368,7 @@ async fn habits_from_other_tools_lead_to_the_right_command() {
         ),
         (
             "get dest --data-dir here -n a",
-            "kubectl get destinations -n a",
+            "kubectl get destinations --kubeconfig here/kubeconfig -n a",
         ),
         ("get obs", "kubectl get observations"),
         ("get findings -A", "kubectl get observations -A"),
@@ -376,6 +377,24 @@ async fn habits_from_other_tools_lead_to_the_right_command() {
             "describe zarem fix",
             "kubectl describe zenagentremediations fix",
         ),
+        (
+            "get obs --fleet-namespace=z --data-dir=d",
+            "kubectl get observations --kubeconfig d/kubeconfig",
+        ),
+        (
+            "pause billing -n shop",
+            "zen-fabric suspend billing -n shop",
+        ),
+        ("reject shop/fix", "zen-fabric approve --deny shop/fix"),
+        (
+            "send demo/github",
+            "zen-fabric send --sender NAME --secret SECRET --url URL",
+        ),
+        (
+            "send -n demo stripe",
+            "zen-fabric send --sender NAME --secret SECRET --url URL",
+        ),
+        ("listen --forward-to 3000", "use --to"),
         ("check -A", "zen-fabric check"),
         (
             "send stripe -n demo",
@@ -404,6 +423,7 @@ async fn no_typo_leads_to_a_dangerous_or_internal_command() {
         let names_one = output.err.contains("abandon") || output.err.contains("relay");
         assert!(!names_one, "{output:?}");
     }
+    zen_fabric("verison").await.fails(2, "'version'");
     zen_fabric("stauts").await.fails(2, "'status'");
     zen_fabric("get evnts").await.fails(2, "'events'");
 }

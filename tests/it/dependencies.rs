@@ -136,6 +136,8 @@ fn tree(arguments: &[&str]) -> String {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
         .args(["tree", "--locked", "--prefix=none", "--format={p}|{l}|{f}"])
+        // Without a target, Cargo shows a crate once if macros use it too, with the dependencies of either use.
+        .arg("--target=host-tuple")
         .args(arguments)
         .current_dir(env!("CARGO_MANIFEST_DIR"))
         .output()

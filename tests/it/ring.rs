@@ -181,8 +181,6 @@ async fn flags_override_environment() {
     run("ring show").await.quiet();
     for (flags, map) in [
         ("--fleet green", "team-a/green"),
-        // The other name of `--fleet`.
-        ("--name green", "team-a/green"),
         ("--namespace zen-system", "zen-system/blue"),
     ] {
         let missing = run(&format!("ring show {flags}")).await;

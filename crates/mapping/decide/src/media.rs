@@ -70,7 +70,7 @@ fn charset(content_type: &str) -> Option<&'static Encoding> {
     let at = content_type.to_ascii_lowercase().find(NAME)? + NAME.len();
     let value = content_type.get(at..)?.trim_start().trim_start_matches('"');
     let end = value.find(|c: char| matches!(c, ';' | ',' | '"') || c.is_whitespace());
-    Encoding::for_label(value.get(..end.unwrap_or(value.len()))?.as_bytes())
+    Encoding::for_label_no_replacement(value.get(..end.unwrap_or(value.len()))?.as_bytes())
 }
 
 /// Error: bytes are no text in their charset.
@@ -177,6 +177,14 @@ mod tests {
             decode_text("a/b", "\u{fc}".as_bytes()),
             Ok(Cow::Borrowed(_))
         ));
+    }
+
+    #[test]
+    fn a_charset_without_a_decoder_is_like_an_unknown_one() {
+        assert_eq!(
+            decode_text("a/b; charset=iso-2022-kr", b"{}").unwrap(),
+            "{}"
+        );
     }
 
     #[test]

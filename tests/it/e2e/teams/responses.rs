@@ -29,7 +29,7 @@ const VIEWER: &str = "token-events";
 const QUOTED: [&str; 5] = ["rejects", "fails", "moved", "siem", "chat"];
 
 /// The commands that don't ask a cluster, or that are its servers.
-const LOCAL_COMMANDS: &str = "certify completions config contract core crd dev drain gateway init migrate page retire send undrain validate";
+const LOCAL_COMMANDS: &str = "certify completions config contract core crd dev drain gateway init migrate page retire send undrain validate version";
 
 /// `EVENT` stands for an event that waits and has a dead letter, and `LETTER` for that dead letter.
 const COMMANDS: [&str; 30] = [

@@ -73,7 +73,7 @@ pub fn ids_mention(event_id: &str, request_id: Option<&str>, lower_case: &str) -
 fn in_own_charset(event: &Event) -> Option<Cow<'_, str>> {
     let declared = || {
         let (_, label) = header(event, "content-type")?.split_once("harset=")?;
-        Encoding::for_label(label.split(';').next()?.trim_matches('"').as_bytes())
+        Encoding::for_label_no_replacement(label.split(';').next()?.trim_matches('"').as_bytes())
     };
     let marked = Encoding::for_bom(&event.body).map(|(it, _)| it);
     let encoding = marked.or_else(declared).filter(|it| *it != UTF_8)?;
