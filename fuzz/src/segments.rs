@@ -79,7 +79,8 @@ async fn read_all(journal: &dyn Journal) -> usize {
 }
 
 fn claims(journal: &dyn Journal) -> Vec<journal::Claim> {
-    let mut buckets = Vec::from_iter(journal.tallies().iter().map(|it| base::Bucket::of(&it.0)));
+    let tallies = journal.tallies();
+    let mut buckets: Vec<_> = tallies.iter().map(|it| base::Bucket::of(&it.0)).collect();
     buckets.sort_unstable();
     buckets.dedup();
     subscriber::claims(buckets)

@@ -72,13 +72,14 @@ fn keys_of(case: &Value) -> Vec<(String, Vec<u8>)> {
     let keys = fields(&case["keys"]).map(|(name, key)| match name.as_str() {
         "jwks" => (String::new(), key.to_string().into()),
         "secret" => (String::new(), text(key).into()),
-        _ => match key.as_str().or(key["pem"].as_str()) {
-            Some(key) => (name.clone(), key.into()),
-            None => {
+        _ => {
+            if let Some(key) = key.as_str().or(key["pem"].as_str()) {
+                (name.clone(), key.into())
+            } else {
                 let secret = BASE64_STANDARD.decode(text(&key["secret_b64"]));
                 (name.clone(), secret.unwrap_or_default())
             }
-        },
+        }
     });
     secrets.chain(keys).collect()
 }

@@ -132,8 +132,7 @@ pub(super) fn wide_classes(pattern: &str) -> usize {
         match (char, escaped) {
             (_, Some('p' | 'P')) => count += depth + 1,
             (_, Some('D' | 'S' | 'W')) => count += depth,
-            (_, Some('u' | 'U' | 'x')) if may_end_range => count += depth,
-            (FIRST_FAR_CHAR.., _) if may_end_range => count += depth,
+            (_, Some('u' | 'U' | 'x')) | (FIRST_FAR_CHAR.., _) if may_end_range => count += depth,
             ('^', _) => count += depth.saturating_sub(1),
             ('[', _) => depth += 1,
             (']', _) if !is_loose && !matches!(previous, '[' | '^') => {
