@@ -92,7 +92,7 @@ async fn restore_and_inspect(context: &Arc<Context>, head: &Head) -> Result<(), 
     let restored = restoring.await;
     volume.close().await;
     let inspected = (context.protect_cache(JOURNAL, &CancellationToken::new())).await;
-    restored.and_then(|_| inspected.map(drop))
+    restored.and_then(|()| inspected.map(drop))
 }
 
 fn context_of(
