@@ -31,6 +31,7 @@ pub mod forward;
 mod letter;
 pub mod mistakes;
 pub mod port;
+pub mod remains;
 #[cfg(feature = "testing")]
 pub mod subscriber;
 mod subscription;

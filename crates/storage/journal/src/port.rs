@@ -10,6 +10,7 @@ use crate::{
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     forward::ForwardQueues,
+    remains::{Remainder, StoredGroup},
 };
 use base::{
     Epoch, Event, Group, Holder, IngestorUid, KeyHash, LetterId, LogId, Millis, RecordId,
@@ -67,6 +68,10 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
     /// Waits until an event is processed, and returns its outcome. `None`: the journal has forgotten the outcome. The
     /// outcome's `observation` is set only if the call already waited when the event was processed.
     fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>>;
+
+    /// Returns the records of an event that wait, or are dead letters which never give way. `None`: the journal is
+    /// closing, so none of them ends any more.
+    fn remains(&self, event: StoredGroup<'_>) -> Option<Vec<Remainder>>;
 
     fn stats(&self) -> Stats;
 

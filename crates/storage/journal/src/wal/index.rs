@@ -27,6 +27,7 @@ mod letters;
 mod moves;
 pub(super) mod queue;
 mod recovery;
+mod remains;
 mod specs;
 mod subscribers;
 mod table;

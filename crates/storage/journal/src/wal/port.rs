@@ -13,6 +13,7 @@ use crate::{
     changes::{ChangeSet, Cursor},
     forward::ForwardQueues,
     port::{Endpoints, Intake, Letters, Log},
+    remains::{Remainder, StoredGroup},
 };
 use base::Group;
 
@@ -63,6 +64,12 @@ impl Log for Wal {
 
     fn ended(&self, record: RecordId) -> BoxFuture<'_, Option<EventOutcome>> {
         self.wait_for_outcome(record).boxed()
+    }
+
+    fn remains(&self, event: StoredGroup<'_>) -> Option<Vec<Remainder>> {
+        let state = self.engine.state();
+        let is_open = !state.is_closing && event.own_record.log == self.engine.log_id;
+        is_open.then(|| state.index.remains(event))
     }
 
     fn stats(&self) -> Stats {

@@ -13,7 +13,7 @@ use crate::{
 use base::{LetterId, Millis, letter_kind::LetterKind};
 
 /// Number of positions in front of an event's own record that its copies can have: 8 Destinations, and the history.
-const MAX_COPIES: u64 = 9;
+pub(super) const MAX_COPIES: u64 = 9;
 
 /// Item index that stands for a whole event. If it is replayed, all dead letters of the event count as replayed.
 const WHOLE_EVENT: u32 = u32::MAX;
