@@ -20,6 +20,9 @@ use region::{
     ring::{Options, Ring, RingEntry},
 };
 
+/// Names the Pod's node. It lacks the settings' prefix, since 0.7.0 refuses an unknown variable with that.
+const NODE_VARIABLE: &str = "NODE_NAME";
+
 /// Joins the ring, and returns the open admin route `/ring`. Without `--ring`, it does neither.
 pub(super) async fn join(
     config: &Config,
@@ -38,9 +41,15 @@ pub(super) async fn join(
         tasks: base.tasks.clone(),
     };
     let name = lifecycle::own_journal_name(config);
+    let mut variables = config::environment().into_iter();
+    let node = variables.find(|(name, value)| name == NODE_VARIABLE && !value.is_empty());
+    let options = Options {
+        node: node.map(|(_, value)| value),
+        ..Options::new(name, config.ring.gateways_per_endpoint)
+    };
     let ring = gateway::ring::join(
         &ingress.gateway,
-        Options::new(name, config.ring.gateways_per_endpoint),
+        options,
         entries.split(',').map(|it| it.trim().to_owned()).collect(),
         listener,
         dependencies,

@@ -115,8 +115,13 @@ pub(super) fn split_event(
     terms: Terms,
     receiver_uptime: u64,
 ) -> impl Iterator<Item = pb::Piece> + Send + use<> {
-    let head = encode_head(event, terms, receiver_uptime);
-    let mut body = event.body.clone();
+    split(
+        encode_head(event, terms, receiver_uptime),
+        event.body.clone(),
+    )
+}
+
+pub(super) fn split(head: pb::Head, mut body: Bytes) -> impl Iterator<Item = pb::Piece> + Send {
     let first = pb::Piece {
         head: Some(head),
         body: body.split_to(body.len().min(PIECE_BYTES)),

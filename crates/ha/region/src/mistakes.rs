@@ -2,4 +2,7 @@
 
 base::declare_mistakes! {
     RingWaitsOneSecond,
+    AsksItself,
+    SameNodeComesFirst,
+    KeepsLateCopy,
 }

@@ -4,9 +4,12 @@
 //!  --ring ──every 2 s──▶ a Peer for each address ──Stand─────▶ members ──▶ owner of a key
 //!                                                ──Exchange──▶ server ──▶ RingHost: the gateway there
 //!                                                ──Store─────▶ ▲
+//!                                                ──Keep──────▶ ▲
 //! ```
 //!
 //! Most events share one stream, `Exchange`. A large one, or one whose sender waits for more, gets a call of its own.
+//!
+//! `Keep` gives any other gateway a second copy of an event that only a local journal has. It needs no member.
 //!
 //! An endpoint's deliveries can be limited to a few members, its shard. Only the caller applies that: an owner stores
 //! whatever it is handed.
@@ -16,8 +19,10 @@
 mod batches;
 mod body;
 mod connection;
+mod copy;
 mod dialer;
 mod event;
+mod keepers;
 mod peer;
 mod permits;
 mod server;
@@ -43,6 +48,7 @@ use tracing::info;
 
 use self::dialer::TlsDialer;
 pub use self::{
+    copy::{CopyBody, SecondCopy},
     dialer::{Dialer, Transport},
     event::{LaterAnswer, OwnerOutcome, RingEvent},
     peer::Peer,
@@ -69,6 +75,9 @@ pub const MAX_BODY_BYTES: usize = 1_024 * 1_024;
 /// Maximum bytes of events that are under way, in each direction. Further events stay where they arrived.
 const MAX_PENDING_BYTES: u32 = 64 * 1_024 * 1_024;
 
+/// 0.7.0 says nothing of second copies, neither to a probe nor at `GET /ring`.
+const OFFERS_NO_COPIES: &str = "it runs 0.7.0, which takes no second copies";
+
 /// The gateway in which the ring runs.
 pub trait RingHost: Send + Sync + fmt::Debug + 'static {
     /// Returns the id of the journal that takes this gateway's new events, or why it is no member.
@@ -85,6 +94,16 @@ pub trait RingHost: Send + Sync + fmt::Debug + 'static {
 
     /// Stores an event that this gateway owns, even if the future is dropped meanwhile.
     fn store(&self, event: RingEvent) -> BoxFuture<'_, OwnerOutcome>;
+
+    /// Returns why the gateway takes no second copies now.
+    fn copy_problem(&self) -> Option<String>;
+
+    /// Stores a second copy whose `body` is yet to come, and ends after its sync, or with the reason for a refusal.
+    fn keep<'a>(
+        &'a self,
+        copy: SecondCopy,
+        body: CopyBody<'a>,
+    ) -> BoxFuture<'a, Result<(), String>>;
 }
 
 /// An entry of the admin route `GET /ring`, which lists the answering gateway first.
@@ -97,6 +116,25 @@ pub struct RingEntry {
     /// Part of all deliveries that it owns, or of those of the Ingestor in the query, from 0 to 1.
     pub share: f64,
     pub problem: Option<String>,
+    /// The Kubernetes node on which it runs, if it knows.
+    #[serde(default)]
+    pub node: Option<String>,
+    /// Why it would take no second copy from the answering gateway. `None`: it would.
+    #[serde(default = "offers_no_copies")]
+    pub copy_problem: Option<String>,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "serde needs the field's type")]
+fn offers_no_copies() -> Option<String> {
+    Some(OFFERS_NO_COPIES.to_owned())
+}
+
+/// What a [`RingEntry`] says of one gateway, whatever the others are.
+struct Listing {
+    name: String,
+    membership: Result<LogId, String>,
+    node: Option<String>,
+    copy_problem: Option<String>,
 }
 
 /// What a gateway's flags say about its part in the ring.
@@ -106,6 +144,8 @@ pub struct Options {
     pub name: String,
     /// Number of members that own the deliveries of one endpoint. 0: all.
     pub gateways_per_endpoint: usize,
+    /// The Kubernetes node on which the gateway runs. Its second copies go to other nodes first.
+    pub node: Option<String>,
 }
 
 impl Options {
@@ -113,6 +153,7 @@ impl Options {
         Self {
             name,
             gateways_per_endpoint,
+            node: None,
         }
     }
 }
@@ -121,6 +162,7 @@ impl Options {
 #[derive(Debug)]
 pub struct Ring {
     name: String,
+    node: Option<String>,
     gateways_per_endpoint: usize,
     /// Random, so that the gateway recognises its own address.
     process: u64,
@@ -193,6 +235,7 @@ impl Ring {
             "Members of the ring as this gateway sees it, itself included; 0 while it is none";
         let ring = Arc::new(Self {
             name: options.name,
+            node: options.node,
             gateways_per_endpoint: options.gateways_per_endpoint,
             process: rand::random(),
             host: Arc::downgrade(&host),
@@ -233,24 +276,30 @@ impl Ring {
 
     /// Lists all gateways, with their shares of the deliveries of `ingestor`, or else of the whole ring.
     pub fn view(&self, ingestor: Option<&IngestorUid>) -> Vec<RingEntry> {
+        let copy_problem = self.host.upgrade().and_then(|it| it.copy_problem());
         let roster = self.roster.lock();
-        let mut gateways = vec![(self.name.clone(), roster.own.clone())];
-        gateways.extend(
-            roster
-                .peers
-                .values()
-                .filter_map(|peer| peer.membership(self)),
-        );
+        let mut gateways = vec![Listing {
+            name: self.name.clone(),
+            membership: roster.own.clone(),
+            node: self.node.clone(),
+            copy_problem,
+        }];
+        gateways.extend(roster.peers.values().filter_map(|peer| peer.listing(self)));
         drop(roster);
         let members = self.members.load();
         let shard = ingestor.and_then(|it| members.owners.shard(it, self.gateways_per_endpoint));
         let ring_of_shard = shard.map(GatewayRing::new);
         let owners = ring_of_shard.as_ref().unwrap_or(&members.owners);
-        let entry = |(gateway, membership): (String, Result<LogId, String>)| RingEntry {
-            gateway,
-            journal: membership.as_ref().ok().map(ToString::to_string),
-            share: membership.as_ref().map_or(0.0, |it| owners.share_of(*it)),
-            problem: membership.err(),
+        let entry = |it: Listing| RingEntry {
+            gateway: it.name,
+            journal: it.membership.as_ref().ok().map(ToString::to_string),
+            share: it
+                .membership
+                .as_ref()
+                .map_or(0.0, |id| owners.share_of(*id)),
+            problem: it.membership.err(),
+            node: it.node,
+            copy_problem: it.copy_problem,
         };
         gateways.into_iter().map(entry).collect()
     }

@@ -128,7 +128,7 @@ impl RegionService {
 }
 
 /// Returns the whole body of an event, of which `first` has come already.
-async fn receive_body(
+pub(super) async fn receive_body(
     first: Bytes,
     length: usize,
     pieces: &mut Streaming<pb::Piece>,

@@ -61,7 +61,8 @@ pub enum Kind {
     Closed,
     /// The sender went away before its request was complete.
     Aborted,
-    /// The event is stored, but the Destination in `response.after` hasn't accepted it in time.
+    /// The event is stored, but the Destination in `response.after` hasn't accepted it in time, or it is on one volume
+    /// while the store is away.
     NotDelivered,
 }
 

@@ -4,6 +4,8 @@
 //!  handler ──▶ accept: verify, limits ──▶ region: hand over? ──▶ store ──▶ deliver ──▶ journal
 //!                       another region ──▶ region: limits ───────▶ ▲ └─▶ ring: hand over?
 //!                      another gateway ──▶ owner ──────────────────┘
+//!
+//!  store ──while the store is away──▶ gate ──▶ local journal, then a second copy ──▶ another gateway's keeper
 //! ```
 
 mod accept;
@@ -13,8 +15,10 @@ mod deliver;
 mod detach;
 mod fallback;
 mod forwarded;
+pub(crate) mod gate;
 mod head;
 pub(crate) mod inlet;
+mod keeper;
 pub(crate) mod owner;
 mod preview;
 pub(crate) mod region;
@@ -25,6 +29,7 @@ mod store;
 
 use core::net::IpAddr;
 use std::{
+    fmt,
     sync::{Arc, OnceLock},
     time::{Duration, Instant},
 };
@@ -45,9 +50,9 @@ use endpoint::{
     problem::{Kind, Problem},
     routes::{Route, Table},
 };
+use outbound::forward::ObjectCache;
 
 /// Accepts events: from senders, and from other gateways of this region and of others.
-#[derive(Debug)]
 pub(crate) struct Intake {
     pub(crate) routes: ArcSwap<Table>,
     /// The journal on the gateway's disk. Its statuses also have the facts that are about no journal.
@@ -58,6 +63,10 @@ pub(crate) struct Intake {
     pub(crate) manifests: Manifests,
     /// Set with `--ring`.
     pub(crate) ring: OnceLock<ring::JoinedRing>,
+    pub(crate) promises: gate::Promises,
+    /// The Destinations that the queues have read, and the client for those that have changed.
+    pub(crate) forward_objects: Arc<ObjectCache>,
+    pub(crate) client: kube::Client,
     /// Set with `--regions`.
     pub(crate) placement: OnceLock<Arc<PlacementState>>,
     pub(crate) clock: Arc<dyn Clock>,
@@ -65,6 +74,12 @@ pub(crate) struct Intake {
     pub(crate) metrics: Metrics,
     /// Cancelled when the gateway accepts no more events.
     pub(crate) draining: CancellationToken,
+}
+
+impl fmt::Debug for Intake {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Intake").finish_non_exhaustive()
+    }
 }
 
 /// Limits that hold for all endpoints, beside those in each route.

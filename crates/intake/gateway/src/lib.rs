@@ -244,6 +244,9 @@ impl PreparedGateway {
             choice: self.choice,
             manifests: manifests::Manifests::default(),
             ring: OnceLock::new(),
+            promises: intake::gate::Promises::default(),
+            forward_objects: Arc::default(),
+            client: process.client.clone(),
             placement: OnceLock::new(),
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
@@ -261,6 +264,7 @@ impl PreparedGateway {
         Arc::new(Shared {
             client: process.client.clone(),
             drill_sink,
+            forward_objects: Arc::clone(&intake.forward_objects),
             intake: Arc::new(intake),
             eventless_connections: FailureLimiter::new(Quota::new(
                 EVENTLESS_PER_SECOND,
@@ -277,7 +281,6 @@ impl PreparedGateway {
             clock: Arc::clone(clock),
             metrics,
             watch_health: Arc::<WatchHealth>::default(),
-            forward_objects: Arc::default(),
             listed_backlog: listed_backlog::ListedBacklog::new(process.journal.log()),
             tasks: tasks.clone(),
             readiness: process.readiness.clone(),

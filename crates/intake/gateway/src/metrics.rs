@@ -24,6 +24,23 @@ base::with_names! {
         Stopping = "stopping",
         /// `--store-mode` is `drain`.
         Drain = "drain",
+        /// It is the second copy of another gateway's event.
+        SecondCopy = "second_copy",
+    }
+}
+
+base::with_names! {
+    /// How the wait of a sender has ended whose event only the local journal had.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub(super) enum LocalAnswer: label {
+        /// Nothing of the event is left in the local journal.
+        Finished = "finished",
+        /// Another gateway has a second copy.
+        Copied = "copied",
+        /// The sender got 503.
+        Refused = "refused",
+        /// The event must not be repeated, so it was acknowledged on one volume.
+        Exempt = "exempt",
     }
 }
 
@@ -40,6 +57,7 @@ pub(super) struct Metrics {
     rejected: BTreeMap<Kind, IntCounter>,
     unverified: BTreeMap<Rejected, IntCounter>,
     local_events: BTreeMap<LocalReason, IntCounter>,
+    local_answers: BTreeMap<LocalAnswer, IntCounter>,
     pub(super) verify_seconds: Histogram,
     pub(super) append_seconds: Histogram,
     pub(super) body_bytes: IntCounter,
@@ -86,6 +104,15 @@ fn register_local_events(
     Ok(LocalReason::ALL.map(with_counter).into())
 }
 
+fn register_local_answers(
+    registry: &Registry,
+) -> prometheus::Result<BTreeMap<LocalAnswer, IntCounter>> {
+    let help = "Answers for events that only the local journal had although there is a store, by result: finished, copied, refused or exempt";
+    let counters = Registrar(registry).counters("gateway_local_answers_total", help, "result")?;
+    let with_counter = |it: LocalAnswer| (it, counters.with_label_values(&[it.label()]));
+    Ok(LocalAnswer::ALL.map(with_counter).into())
+}
+
 impl Metrics {
     /// Registers the gateway's metrics. A request is `replayed` if it is a duplicate, and `handed_over` if another
     /// region stored it. Connections "apart" are those on the low-priority thread. `STEP_BUCKETS` are latency buckets.
@@ -125,6 +152,7 @@ impl Metrics {
                 .map(|why| (why, unverified.with_label_values(&[why.label()])))
                 .collect(),
             local_events: register_local_events(registry)?,
+            local_answers: register_local_answers(registry)?,
             verify_seconds: add.seconds(
                 "gateway_verify_seconds",
                 "Verification of a request",
@@ -173,6 +201,12 @@ impl Metrics {
 
     pub(super) fn count_local_event(&self, why: LocalReason) {
         if let Some(counter) = self.local_events.get(&why) {
+            counter.inc();
+        }
+    }
+
+    pub(super) fn count_local_answer(&self, result: LocalAnswer) {
+        if let Some(counter) = self.local_answers.get(&result) {
             counter.inc();
         }
     }

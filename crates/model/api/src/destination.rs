@@ -197,6 +197,12 @@ impl DestinationSpec {
         }
     }
 
+    /// Returns whether `retryOn` forbids sending an event twice, as for a command.
+    #[must_use]
+    pub fn forbids_repeats(&self) -> bool {
+        self.http.as_ref().is_some_and(Http::forbids_repeats)
+    }
+
     /// Returns whether the receiver gets the events that Ingestors forward, and no Observations.
     #[must_use]
     pub const fn gets_forwarded_events(&self) -> bool {

@@ -9,7 +9,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::{Feed, Name, lanes::Lane, snapshot::Snapshot};
+use crate::{Feed, Name, lanes::Lane, roster::SavedTeam, snapshot::Snapshot};
 use api::decision::Identity;
 use base::{IngestorUid, Millis, Position, QueueId, planted};
 use decide::forward::owed::NamespaceHash;
@@ -224,6 +224,18 @@ impl Board {
         present
             .map(|(name, uid)| (name.clone(), NamespaceHash::of(uid)))
             .collect()
+    }
+
+    /// Returns whether a Destination has admitted a subscriber, or hasn't judged its subscribers yet.
+    #[must_use]
+    pub fn may_admit(&self, destination: &Name, team: &Name) -> bool {
+        let state = self.state.lock();
+        let worker = state.workers.get(destination);
+        let worker = worker.filter(|_| state.phase == Phase::Started);
+        worker.is_none_or(|it| {
+            let saved = it.snapshot.roster.teams.get(team);
+            saved.is_some_and(SavedTeam::was_admitted)
+        })
     }
 
     /// Returns the number of events that only lack room among the dead letters, in queues that have no others.

@@ -85,6 +85,8 @@ mod tests {
     /// Each view has the shares of the members `a`, `b` and `c`.
     fn shard_of(views: &[&[f64]]) -> Option<Shard> {
         let entry = |(name, share): (&str, &f64)| RingEntry {
+            node: None,
+            copy_problem: None,
             gateway: name.to_owned(),
             journal: Some(name.to_owned()),
             share: *share,

@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
-use futures::{FutureExt as _, future::BoxFuture};
+use futures::{FutureExt as _, future::BoxFuture, stream};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use super::{LaterAnswer, OwnerOutcome, RingEvent, Transport, batches::Batches, event::OwnerTerms};
+use super::{
+    LaterAnswer, OwnerOutcome, RingEvent, SecondCopy, Transport, batches::Batches,
+    event::OwnerTerms,
+};
 use crate::{
     codec::printable,
     pb::{
@@ -64,6 +67,16 @@ impl Connection {
         }
         // This future is boxed, so that it doesn't enlarge that of every event.
         Box::pin(self.store_by_call(event, owner.uptime)).await
+    }
+
+    pub(super) async fn keep(
+        &self,
+        copy: &SecondCopy,
+        uptime: u64,
+    ) -> Result<pb::KeepResponse, Status> {
+        let mut client = RingClient::new(self.transport.clone());
+        let pieces = stream::iter(copy.to_pieces(uptime));
+        Ok(client.keep(pieces).await?.into_inner())
     }
 
     async fn store_by_call(&self, event: &RingEvent, uptime: u64) -> Result<OwnerOutcome, Status> {

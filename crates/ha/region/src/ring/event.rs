@@ -20,7 +20,7 @@ pub(super) const MAX_MESSAGE_BYTES: usize = MAX_BODY_BYTES + codec::MAX_MESSAGE_
 const MAX_BATCHED_BODY_BYTES: usize = 64 * 1_024;
 
 /// Bytes that a call takes beside its event: the buffers of gRPC, and its futures.
-const CALL_OVERHEAD: usize = 16 * 1_024;
+pub(super) const CALL_OVERHEAD: usize = 16 * 1_024;
 
 const INCOMPLETE: Malformed = Malformed("an event has its head, key and whole body");
 
@@ -224,6 +224,7 @@ impl RingEvent {
             reply_within_millis: self
                 .reply_within
                 .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
+            ..pb::RingHead::default()
         });
         pb::Piece {
             head: Some(head),

@@ -14,9 +14,10 @@ use tonic::Status;
 use tracing::warn;
 
 use super::{
-    OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT,
+    Listing, OFFERS_NO_COPIES, OwnerOutcome, Ring, RingEvent, STORE_TIMEOUT,
     connection::Connection,
     event::OwnerTerms,
+    keepers::Keeper,
     permits::{decode_receipt, encode_probe},
 };
 use crate::{
@@ -58,6 +59,19 @@ struct PeerState {
     /// When the gateway has last said what became of an event.
     stored_at: Option<Instant>,
     suspended_until: Option<Instant>,
+    /// When it has last left a second copy unanswered.
+    silent_at: Option<Instant>,
+}
+
+impl PeerState {
+    fn connection_for_copies(&self) -> Result<&Arc<Connection>, String> {
+        let connection = self.connection.as_ref().map_err(|why| printable(why))?;
+        if self.last_answer.takes_copies {
+            return Ok(connection);
+        }
+        let why = self.last_answer.copy_problem.as_deref();
+        Err(printable(why.unwrap_or(OFFERS_NO_COPIES)))
+    }
 }
 
 impl Peer {
@@ -73,6 +87,7 @@ impl Peer {
                 },
                 stored_at: None,
                 suspended_until: None,
+                silent_at: None,
             }),
             permits: Mutex::new(PermitSender::new(ring.process)),
             stop: tasks.token().child_token(),
@@ -99,6 +114,37 @@ impl Peer {
             (_, None) => Err("it names no journal".to_owned()),
         };
         (answer.process != ring.process).then(|| (printable(&answer.name), membership))
+    }
+
+    /// Returns how the admin route lists the gateway, without its share. `None`: it is this gateway.
+    pub(super) fn listing(&self, ring: &Ring) -> Option<Listing> {
+        let (name, membership) = self.membership(ring)?;
+        let state = self.state.lock();
+        Some(Listing {
+            name,
+            membership,
+            node: state.last_answer.node.as_deref().map(printable),
+            copy_problem: state.connection_for_copies().err(),
+        })
+    }
+
+    pub(super) fn as_keeper(&self, ring: &Ring) -> Option<Keeper> {
+        let state = self.state.lock();
+        let answer = &state.last_answer;
+        if answer.process == ring.process && !planted!(AsksItself) {
+            return None;
+        }
+        Some(Keeper {
+            connection: Arc::clone(state.connection_for_copies().ok()?),
+            name: printable(&answer.name),
+            node: answer.node.clone(),
+            was_silent: state.silent_at.map(|at| at + SUSPENSION) > Some(ring.clock.instant()),
+            uptime: answer.served,
+        })
+    }
+
+    pub(super) fn note_unanswered_copy(&self, now: Instant) {
+        self.state.lock().silent_at = Some(now);
     }
 
     async fn probe_regularly(self: &Arc<Self>, ring: &Arc<Ring>) -> ! {

@@ -1,4 +1,4 @@
-//! Serves the other gateways of the ring: answers their probes, and stores the events that this one owns.
+//! Serves the other gateways of the ring: answers their probes, and stores the events that this one owns or keeps.
 
 use std::{iter, sync::Arc};
 
@@ -6,23 +6,23 @@ use futures::{
     FutureExt as _, StreamExt as _,
     stream::{self, BoxStream, FuturesUnordered},
 };
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::timeout};
 use tonic::{Request, Response, Status, Streaming, service::Routes};
 
 use super::{
-    MAX_PENDING_BYTES, OwnerOutcome, Ring, RingEvent, RingHost, STORE_TIMEOUT,
-    event::MAX_MESSAGE_BYTES,
+    MAX_PENDING_BYTES, OwnerOutcome, Ring, RingEvent, RingHost, SecondCopy, copy,
+    event::{CALL_OVERHEAD, MAX_MESSAGE_BYTES},
     permits::{decode_probe, encode_receipt},
 };
 use crate::{
-    health::PROBE_INTERVAL,
+    codec::{self, Malformed},
     pb::{
         self, membership::State, ring_server::RingServer, ring_stream_server::RingStreamServer,
         store_response::Step,
     },
-    server::{TOO_LATE, Uptime, malformed},
+    server::{TOO_LATE, Uptime, malformed, receive_body},
 };
-use base::{permits::Receipt, pool::FairPool, tasks::Tasks};
+use base::{permits::Receipt, planted, pool::FairPool, tasks::Tasks};
 
 /// Number of outcomes in one message, which then has less than 1 MiB.
 const MAX_OUTCOMES: usize = 1_024;
@@ -35,6 +35,7 @@ struct RingService(Arc<Shared>);
 
 struct Shared {
     name: String,
+    node: Option<String>,
     process: u64,
     host: Arc<dyn RingHost>,
     uptime: Uptime,
@@ -45,6 +46,7 @@ struct Shared {
 pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
     let service = RingService(Arc::new(Shared {
         name: ring.name.clone(),
+        node: ring.node.clone(),
         process: ring.process,
         host,
         uptime: Uptime::start(&ring.clock),
@@ -58,7 +60,7 @@ pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
 
 impl Shared {
     fn is_too_late(&self, served: Option<u64>) -> bool {
-        self.uptime.age_of(served) > Some(PROBE_INTERVAL + STORE_TIMEOUT)
+        self.uptime.age_of(served) > Some(copy::MAX_AGE)
     }
 
     async fn store(&self, event: RingEvent, served: Option<u64>) -> OwnerOutcome {
@@ -70,6 +72,33 @@ impl Shared {
             return OwnerOutcome::Refused("too many events come at once".to_owned());
         };
         self.host.store(event).await
+    }
+
+    /// Stores a second copy, of which `first` has come.
+    async fn keep(
+        &self,
+        first: pb::Piece,
+        mut others: Streaming<pb::Piece>,
+    ) -> Result<Result<(), String>, Malformed> {
+        let head = first.head.ok_or(Malformed("a copy begins with its head"))?;
+        let (served, length) = (head.served, codec::body_length(&head)?);
+        let copy = SecondCopy::from_head(head)?;
+        let size = length + copy.event.headers.packed_len() + CALL_OVERHEAD;
+        let size = u32::try_from(size).unwrap_or(u32::MAX);
+        let Some(_reservation) = self.incoming_bytes.try_take_in(&copy.namespace, size) else {
+            return Ok(Err("too many events come at once".to_owned()));
+        };
+        // The age is checked after the host has registered the write, so that no pause can lie between the two.
+        let body = async {
+            if self.is_too_late(served) && !planted!(KeepsLateCopy) {
+                return Err(TOO_LATE.to_owned());
+            }
+            let receiving = receive_body(first.body, length, &mut others);
+            let received = timeout(copy::time_limit(length), receiving).await;
+            let body = received.map_err(|_elapsed| TOO_LATE.to_owned())?;
+            body.map_err(|status| status.message().to_owned())
+        };
+        Ok(self.host.keep(copy, body.boxed()).await)
     }
 
     async fn store_batched(&self, event: pb::BatchedEvent) -> pb::BatchedOutcome {
@@ -125,7 +154,11 @@ impl pb::ring_server::Ring for RingService {
         let rules = shared.host.permit_rules();
         let receipt = rules.map_or(Receipt::Ignored, |it| probe.answer(shared.process, it));
         let (watches, confirmed) = encode_receipt(receipt);
+        let copy_problem = shared.host.copy_problem();
         Ok(Response::new(pb::Membership {
+            takes_copies: copy_problem.is_none(),
+            copy_problem,
+            node: shared.node.clone(),
             name: shared.name.clone(),
             process: shared.process,
             served: shared.uptime.millis(),
@@ -137,6 +170,16 @@ impl pb::ring_server::Ring for RingService {
                 membership.map_or_else(State::Problem, |journal| State::Journal(journal.0)),
             ),
         }))
+    }
+
+    async fn keep(
+        &self,
+        request: Request<Streaming<pb::Piece>>,
+    ) -> Result<Response<pb::KeepResponse>, Status> {
+        let mut pieces = request.into_inner();
+        let first = pieces.message().await?.unwrap_or_default();
+        let kept = self.0.keep(first, pieces).await.map_err(malformed)?;
+        Ok(Response::new(copy::encode_outcome(kept)))
     }
 
     async fn store(

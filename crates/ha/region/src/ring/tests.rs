@@ -27,8 +27,8 @@ use tonic::{Status, body::Body, codegen::http::Request, service::Routes};
 use tower::{BoxError, ServiceExt as _};
 
 use super::{
-    Dialer, MAX_BODY_BYTES, Options, OwnerOutcome, Peer, Ring, RingEvent, RingHost, SenderAnswer,
-    Transport,
+    CopyBody, Dialer, MAX_BODY_BYTES, Options, OwnerOutcome, Peer, Ring, RingEvent, RingHost,
+    SecondCopy, SenderAnswer, Transport,
 };
 use base::{
     Event, IngestorUid, KeyHash, LogId, Millis, PackedHeaders, PayloadDigest, new_event,
@@ -73,6 +73,14 @@ impl RingHost for Owner {
             _ => (sleep(COMMIT).map(|()| OwnerOutcome::Stored(answer, None))).boxed(),
         }
     }
+
+    fn copy_problem(&self) -> Option<String> {
+        Some("it is only for hand-overs".to_owned())
+    }
+
+    fn keep<'a>(&'a self, _: SecondCopy, _: CopyBody<'a>) -> BoxFuture<'a, Result<(), String>> {
+        panic!("it takes no copies")
+    }
 }
 
 #[derive(Debug)]
@@ -97,6 +105,14 @@ impl RingHost for Caller {
 
     fn store(&self, _: RingEvent) -> BoxFuture<'_, OwnerOutcome> {
         panic!("it is no member")
+    }
+
+    fn copy_problem(&self) -> Option<String> {
+        Some("it is only for hand-overs".to_owned())
+    }
+
+    fn keep<'a>(&'a self, _: SecondCopy, _: CopyBody<'a>) -> BoxFuture<'a, Result<(), String>> {
+        panic!("it takes no copies")
     }
 }
 

@@ -160,6 +160,18 @@ impl StatusTable {
         })
     }
 
+    /// Returns whether a new event would wait behind others, as of the queue's last report. Single events that fail
+    /// hold up no other.
+    pub(crate) fn is_queue_held_up(&self, ingestor: &IngestorUid, destination: &str) -> bool {
+        let state = self.state.read();
+        let queues = state.forwards.by_ingestor.get(ingestor).into_iter();
+        let mut queues = queues.flatten().filter(|it| it.name == destination);
+        queues.any(|it| {
+            let waits = it.failure.is_some() || it.waiting_since.is_some();
+            waits && it.backlog > 0 && it.failing_events.is_none()
+        })
+    }
+
     /// Returns the queues whose events wait because of a failure, each with the reason.
     pub(crate) fn failing_queues(&self) -> Vec<(QueueId, String)> {
         let mut failing = Vec::new();

@@ -3,10 +3,7 @@
 use std::{net::IpAddr, sync::Arc, time::Instant};
 
 use crate::{
-    answer::ResponseFormat,
-    body::BodyMemory,
-    intake::{confirm::AwaitedCopy, store::Submission},
-    journals::OpenJournal,
+    answer::ResponseFormat, body::BodyMemory, intake::store::Submission, journals::OpenJournal,
 };
 use base::{Event, Group, Key, KeyHash, RecordId, planted};
 use endpoint::replay::{self, Changed, Delivery};
@@ -46,6 +43,11 @@ pub(super) enum StoreOutcome {
 #[derive(Debug)]
 pub(super) struct Delivered {
     pub(super) outcome: StoreOutcome,
+    /// The own record of the event's first delivery. That of `outcome` may be a replay's.
+    pub(super) first_record: RecordId,
+    /// True if the journal had the event before, even if its dead letters are now processed again.
+    pub(super) is_repeat: bool,
+    key: Option<KeyHash>,
     /// True if its id came before with another body.
     pub(super) has_other_body: bool,
     /// The event's copy for the Destination in `response.after`. `None`: there is none, or its `when` isn't true.
@@ -61,6 +63,16 @@ impl Delivered {
             self.pending_reply = Some(pending);
         }
         self
+    }
+
+    /// Returns the id and the key under which the journal has the event.
+    pub(super) fn delivery(&self) -> Delivery {
+        let (StoreOutcome::Stored(_, id)
+        | StoreOutcome::Repeated(EarlierDelivery { event_id: id, .. })) = &self.outcome;
+        Delivery {
+            event_id: Arc::clone(id),
+            key: self.key,
+        }
     }
 
     pub(super) const fn is_new(&self) -> bool {
@@ -81,7 +93,7 @@ impl VerifiedRequest<'_> {
 
 impl Submission<'_> {
     /// Returns the event as a journal with this spec stores it under the id and key of `delivery`.
-    fn event(self, delivery: Delivery) -> Event {
+    pub(super) fn event(self, delivery: Delivery) -> Event {
         Event {
             spec: self.spec.digest,
             event_id: delivery.event_id,
@@ -152,6 +164,7 @@ impl OpenJournal {
             verified,
             ..
         } = submission;
+        let key = delivery.key;
         let event = submission.event(delivery);
         let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
         let store = Arc::clone(self);
@@ -171,29 +184,42 @@ impl OpenJournal {
         let appending = Box::pin(async move {
             let stored = storing.await;
             drop(open_write);
-            let is_new = matches!(stored, Ok(Appended::Accepted(_)));
-            let has_other_body = matches!(stored, Err(AppendError::Conflict(_)));
-            let appended = match stored {
-                Ok(Appended::Accepted(record)) => Ok(StoreOutcome::Stored(record, id)),
-                // This future is boxed, because it is rarely needed and would enlarge the future of every append.
-                Ok(Appended::Replayed(earlier)) => Box::pin(store.revive(earlier, replay_by)).await,
-                Err(AppendError::Conflict(earlier)) if is_duplicate_despite_body => {
-                    Box::pin(store.revive(earlier, replay_by)).await
+            let concluding = async {
+                let has_other_body = matches!(stored, Err(AppendError::Conflict(_)));
+                let (first_record, earlier) = match stored {
+                    Ok(Appended::Accepted(record)) => (record, None),
+                    Ok(Appended::Replayed(earlier)) => (earlier.record, Some(earlier)),
+                    Err(AppendError::Conflict(earlier)) if is_duplicate_despite_body => {
+                        (earlier.record, Some(earlier))
+                    }
+                    Err(error) => return Err(error),
+                };
+                let is_repeat = earlier.is_some();
+                // These futures are boxed, because they are rarely needed and would enlarge that of every append.
+                let outcome = match earlier {
+                    Some(earlier) => Box::pin(store.revive(earlier, replay_by)).await?,
+                    None => StoreOutcome::Stored(first_record, id),
+                };
+                let (record, is_duplicate) = store.count(&outcome);
+                if let Some(preview) = preview {
+                    store.show(*preview, record, is_duplicate, forward_queues);
                 }
-                Err(error) => Err(error),
+                let awaited_copy = match awaited {
+                    Some(it) if is_repeat => Some(Box::pin(it.find_or_store(&store)).await?),
+                    Some(it) => Some(it.record_before(first_record)),
+                    None => None,
+                };
+                Ok(Delivered {
+                    outcome,
+                    first_record,
+                    is_repeat,
+                    key,
+                    has_other_body,
+                    awaited_copy,
+                    pending_reply: None,
+                })
             };
-            let record = appended.as_ref().ok().map(|outcome| store.count(outcome));
-            if let Some((preview, (id, is_repeat))) = preview.zip(record) {
-                store.show(*preview, id, is_repeat, forward_queues);
-            }
-            let delivered = match appended {
-                Ok(outcome) => {
-                    store
-                        .with_awaited_copy(outcome, awaited, is_new, has_other_body)
-                        .await
-                }
-                Err(error) => Err(error),
-            };
+            let delivered = concluding.await;
             (delivered, memory)
         });
         self.despite_hang_up(appending, |(result, _)| result.is_err())
@@ -223,29 +249,6 @@ impl OpenJournal {
                 (earlier.record, true)
             }
         }
-    }
-
-    /// Finds the record of the copy for which the sender waits. `is_new` is false for a repeated delivery.
-    async fn with_awaited_copy(
-        &self,
-        outcome: StoreOutcome,
-        awaited: Option<Box<AwaitedCopy>>,
-        is_new: bool,
-        has_other_body: bool,
-    ) -> Result<Delivered, AppendError> {
-        let awaited_copy = match (awaited, &outcome) {
-            (None, _) => None,
-            (Some(awaited), StoreOutcome::Stored(own, _)) if is_new => {
-                Some(awaited.record_before(*own))
-            }
-            (Some(awaited), _) => Some(Box::pin(awaited.find_or_store(self)).await?),
-        };
-        Ok(Delivered {
-            outcome,
-            has_other_body,
-            awaited_copy,
-            pending_reply: None,
-        })
     }
 }
 

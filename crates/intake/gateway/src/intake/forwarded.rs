@@ -6,7 +6,11 @@ use std::time::Duration;
 
 use http::request::Parts;
 
-use super::{deliver::VerifiedRequest, head::with_head, store::Submission};
+use super::{
+    deliver::{Delivered, VerifiedRequest},
+    head::with_head,
+    store::Submission,
+};
 use crate::answer::ResponseFormat;
 use base::{Event, Millis, PackedHeaders, new_event, time::Clock};
 use endpoint::{
@@ -14,7 +18,10 @@ use endpoint::{
     replay::{self, Changed},
     routes::Route,
 };
-use region::{ForwardedEvent, ring::RingEvent};
+use region::{
+    ForwardedEvent,
+    ring::{RingEvent, SecondCopy},
+};
 use verify::sign::payload_digest;
 
 impl Submission<'_> {
@@ -49,6 +56,19 @@ impl Submission<'_> {
             wait_seconds: verified.wait_seconds,
             after: endpoint.after.as_ref().map(|(name, _)| name.clone()),
             reply_within,
+        }
+    }
+
+    /// The copy has the id and the key under which the journal has stored the event, which may include its body's digest.
+    pub(super) fn to_second_copy(self, delivered: &Delivered, output: u64) -> SecondCopy {
+        let verified = self.verified;
+        SecondCopy {
+            namespace: self.route.endpoint.namespace.clone(),
+            output,
+            event: self.event(delivered.delivery()),
+            apart: verified.on_changed_body == Changed::Other,
+            rewritten: verified.on_changed_body == Changed::Same,
+            request_id: verified.request_id.map(str::to_owned),
         }
     }
 }
@@ -91,6 +111,19 @@ impl<'a> VerifiedRequest<'a> {
             reply_deadline: None,
             format: ResponseFormat::Json,
         })
+    }
+
+    pub(super) fn of_second_copy(copy: &'a SecondCopy) -> Self {
+        Self {
+            event: copy.event.clone(),
+            compressed_body: None,
+            on_changed_body: changed_by(copy.rewritten, copy.apart),
+            client: None,
+            request_id: copy.request_id.as_deref(),
+            wait_seconds: None,
+            reply_deadline: None,
+            format: ResponseFormat::Json,
+        }
     }
 
     pub(super) fn of_ring_event(ring: &'a RingEvent, route: &Route, clock: &dyn Clock) -> Self {

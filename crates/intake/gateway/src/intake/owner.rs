@@ -15,12 +15,14 @@ use super::{
     store::{NotStored, Reach, Stored, Submission, open_spec},
 };
 use crate::{answer::Answer, journals::OpenJournal};
-use base::{LogId, permits::PermitRules};
+use base::{LogId, permits::PermitRules, planted};
 use endpoint::{problem::Problem, routes::Route};
 use ops::ready::Readiness;
-use region::ring::{LaterAnswer, OwnerOutcome, RingEvent, RingHost, SenderAnswer};
+use region::ring::{
+    CopyBody, LaterAnswer, OwnerOutcome, RingEvent, RingHost, SecondCopy, SenderAnswer,
+};
 
-const OTHER_MANIFEST: &str = "it has another version of the Ingestor";
+pub(super) const OTHER_MANIFEST: &str = "it has another version of the Ingestor";
 
 #[derive(Debug)]
 pub(crate) struct RingOwner {
@@ -32,10 +34,7 @@ pub(crate) struct RingOwner {
 impl RingHost for RingOwner {
     fn membership(&self) -> Result<LogId, String> {
         let journal = self.accepting_journal()?;
-        match self.readiness.failing_checks().first() {
-            Some((check, _)) => Err(format!("its readiness check `{check}` fails")),
-            None => Ok(journal.id),
-        }
+        self.check_readiness().map(|()| journal.id)
     }
 
     fn is_stalled(&self) -> Option<bool> {
@@ -58,11 +57,40 @@ impl RingHost for RingOwner {
             .map(|result| result.unwrap_or_else(OwnerOutcome::Refused))
             .boxed()
     }
+
+    fn copy_problem(&self) -> Option<String> {
+        let problem = self.check_takes_copies().err().map(str::to_owned);
+        let is_judged = problem.is_some() || planted!(RetiredGatewayKeepsCopy);
+        if is_judged {
+            problem
+        } else {
+            self.check_readiness().err()
+        }
+    }
+
+    fn keep<'a>(
+        &'a self,
+        copy: SecondCopy,
+        body: CopyBody<'a>,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        self.keep_or_refuse(copy, body).boxed()
+    }
 }
 
 impl RingOwner {
+    pub(super) fn is_leaving(&self) -> bool {
+        self.terminating.is_cancelled() || self.intake.draining.is_cancelled()
+    }
+
+    fn check_readiness(&self) -> Result<(), String> {
+        match self.readiness.failing_checks().first() {
+            Some((check, _)) => Err(format!("its readiness check `{check}` fails")),
+            None => Ok(()),
+        }
+    }
+
     fn accepting_journal(&self) -> Result<Arc<OpenJournal>, &'static str> {
-        if self.terminating.is_cancelled() || self.intake.draining.is_cancelled() {
+        if self.is_leaving() {
             return Err("it is stopping or retired");
         }
         let choice = &self.intake.choice;

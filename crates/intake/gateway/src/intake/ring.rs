@@ -26,7 +26,7 @@ use region::ring::{
 
 #[derive(Clone, Debug)]
 pub(crate) struct JoinedRing {
-    ring: Arc<Ring>,
+    pub(super) ring: Arc<Ring>,
     /// Counts the writes for other gateways that are under way.
     writes: TaskTracker,
     own: IntCounter,
@@ -134,7 +134,7 @@ impl Intake {
     }
 
     async fn ask_owner(
-        &self,
+        self: &Arc<Self>,
         submission: Submission<'_>,
         OtherOwner {
             joined,
@@ -182,7 +182,7 @@ impl Intake {
     /// Waits for the owner's answer to a sender that waits. If the owner goes away first, a sender with `Prefer: wait`
     /// gets `stored_answer`. For `response.after` without `reply`, this gateway then stores and sends the event itself.
     pub(super) async fn wait_for_owner(
-        &self,
+        self: &Arc<Self>,
         submission: Submission<'_>,
         stored_answer: Answer,
         later: LaterAnswer,

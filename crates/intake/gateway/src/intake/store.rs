@@ -4,7 +4,7 @@
 //! |---|---|
 //! | commits, however slowly | waits for its commit, since giving up would store it twice |
 //! | is elsewhere while the store works | waits for the hand-back, and is refused if that takes too long |
-//! | stalls, or is damaged | goes to the local journal, or is refused, as `--store-mode` says |
+//! | stalls, or is damaged | goes to the local journal and its gate, or is refused, as `--store-mode` says |
 
 use std::{
     sync::Arc,
@@ -39,7 +39,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(3);
 const HAND_BACK_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// Interval at which a waiting request looks whether the journal is back, or the store stalls.
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A verified request on its way into a journal.
 #[derive(Clone, Copy, Debug)]
@@ -76,6 +76,8 @@ pub(super) enum NotStored {
     Moved,
     /// The store takes no events now, so the local journal may.
     StoreUnavailable(LocalReason),
+    /// The local journal has the event and delivers it, but its sender isn't promised that.
+    OnOneVolume(Problem),
     Refused(Problem),
 }
 
@@ -106,7 +108,7 @@ impl Intake {
 
     /// The part of [`Intake::store`] that follows the ring.
     pub(super) async fn store_here(
-        &self,
+        self: &Arc<Self>,
         submission: Submission<'_>,
         reach: Reach,
         mut memory: Option<BodyMemory>,
@@ -129,12 +131,16 @@ impl Intake {
         if self.choice.has_store() {
             self.metrics.count_local_event(reason);
         }
+        // The sink of drills only counts its events.
+        if let Some(ring) = self.gate().filter(|_| reason != LocalReason::Stopping) {
+            return Box::pin(self.store_behind_gate(ring, submission, memory)).await;
+        }
         let delivering = self.local.deliver(submission, memory);
         self.conclude(&self.local, submission.route, delivering.await)
     }
 
     async fn store_remotely(
-        &self,
+        self: &Arc<Self>,
         submission: Submission<'_>,
         reach: Reach,
         memory: &mut Option<BodyMemory>,
@@ -187,7 +193,7 @@ impl Intake {
     /// Gives a repeated delivery to the adopted or local journal that remembers it, since the gateway's own stored
     /// journal would take it for new. `None`: the request must be stored as usual.
     async fn repeat_in_other_journal(
-        &self,
+        self: &Arc<Self>,
         submission: Submission<'_>,
         reach: Reach,
     ) -> Option<Result<Stored, NotStored>> {
@@ -209,7 +215,13 @@ impl Intake {
             verified: &verified,
             ..submission
         };
-        match self.append(&other, repeat, reach, &mut None).await {
+        let result = match self.gate().filter(|_| other.id == self.local.id) {
+            Some(ring) => Box::pin(self.store_behind_gate(ring, repeat, None)).await,
+            None => self.append(&other, repeat, reach, &mut None).await,
+        };
+        match result {
+            // The store is back, and makes it as safe as a second copy would.
+            Err(NotStored::OnOneVolume(_)) if self.choice.accepts_into_store() => None,
             Err(NotStored::Conflict) if may_be_new => None,
             Err(NotStored::Moved | NotStored::Refused(_)) => None,
             result => Some(result),
@@ -229,7 +241,7 @@ impl Intake {
         let appending = async {
             let spec = &recorded_spec(journal, submission).await?;
             let recorded = Submission { spec, ..submission };
-            while could_overtake_stalled_write(journal, recorded) {
+            while could_overtake(journal, recorded, STALL_TIMEOUT) {
                 sleep(POLL_INTERVAL).await;
             }
             match journal.deliver(recorded, memory.take()).await {
@@ -261,7 +273,7 @@ impl Intake {
     }
 
     /// Notes in the Ingestor's status whether its share of the journal is full, and counts a repeat.
-    fn conclude(
+    pub(super) fn conclude(
         &self,
         journal: &Arc<OpenJournal>,
         route: &Route,
@@ -290,10 +302,15 @@ impl Intake {
     }
 }
 
-/// Returns whether an ordered or shared event could enter a journal in front of one that a local journal may have
-/// acknowledged. That happens after a stall, while the earlier event still waits for room in a commit.
-fn could_overtake_stalled_write(journal: &OpenJournal, it: Submission<'_>) -> bool {
-    let stalled_before = it.verified.event.accepted_at.minus(STALL_TIMEOUT);
+/// Returns whether an ordered or shared event could enter a journal in front of one whose write was `given_up_after`
+/// some time, so that another journal may have acknowledged it. That happens after a stall, while the earlier event
+/// still waits for room in a commit.
+pub(super) fn could_overtake(
+    journal: &OpenJournal,
+    it: Submission<'_>,
+    given_up_after: Duration,
+) -> bool {
+    let stalled_before = it.verified.event.accepted_at.minus(given_up_after);
     if !journal
         .open_writes
         .has_any_before(&it.route.ingestor, stalled_before)
@@ -339,7 +356,7 @@ impl From<NotStored> for Problem {
             NotStored::StoreUnavailable(_) => unavailable.with_operator_note(
                 "the gateway's journal in the store is unavailable: `zen-fabric check` says why",
             ),
-            NotStored::Refused(problem) => problem,
+            NotStored::OnOneVolume(problem) | NotStored::Refused(problem) => problem,
         }
     }
 }

@@ -103,6 +103,11 @@ impl JournalChoice {
         self.mode.is_some_and(|mode| mode != StoreMode::Drain)
     }
 
+    /// Returns whether the local journal takes events only while the store doesn't.
+    pub(crate) fn prefers_store(&self) -> bool {
+        self.mode == Some(StoreMode::Prefer)
+    }
+
     pub(crate) fn may_use_local(&self) -> bool {
         match self.mode {
             None | Some(StoreMode::Drain) => true,

@@ -215,6 +215,14 @@ pub struct OAuth2 {
     pub tls: Option<BrokerTls>,
 }
 
+impl Http {
+    /// Returns whether an event whose request was sent is never sent again.
+    #[must_use]
+    pub fn forbids_repeats(&self) -> bool {
+        self.retry_on == Some(RetryOn::ConnectFailure)
+    }
+}
+
 impl Default for Http {
     fn default() -> Self {
         Self {

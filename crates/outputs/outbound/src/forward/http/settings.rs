@@ -23,7 +23,7 @@ use crate::forward::{
 };
 use api::{
     Destination,
-    destination::{DestinationReason, Http, Pace, RetryOn},
+    destination::{DestinationReason, Http, Pace},
     duration,
 };
 use base::Event;
@@ -119,7 +119,7 @@ impl Settings {
                 .as_deref()
                 .map(|it| parse("expireAfter", it))
                 .transpose()?,
-            sends_once: spec.retry_on == Some(RetryOn::ConnectFailure),
+            sends_once: spec.forbids_repeats(),
             has_fixed_pace: spec.pace == Some(Pace::Fixed),
             give_up_on: spec.give_up_on.clone(),
             rejections: Mutex::default(),

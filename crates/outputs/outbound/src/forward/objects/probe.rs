@@ -1,4 +1,4 @@
-//! Reads single objects through the cache for those who aren't queues: a failover's Destination, a subscriber's Namespace.
+//! Reads single objects through the cache for those who aren't queues: a failover, the fan-out, and second copies.
 
 use std::{fmt, sync::Arc, time::Instant};
 
@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::Client;
 
 use super::{ObjectCache, ObjectName, ObjectReader, UsedObjects, is_absent};
-use api::receiver::ReceiverSpec;
+use api::{Destination, receiver::ReceiverSpec};
 use base::time::Clock;
 use ops::kube::failure::Failure;
 
@@ -43,6 +43,25 @@ impl DestinationProbe {
         };
         self.used = reader.used;
         self.obstacle
+    }
+}
+
+impl ObjectCache {
+    /// Reads a Destination that a queue keeps in the cache. `None`: there is none.
+    ///
+    /// # Errors
+    /// It has changed or wasn't read yet, and the API server doesn't show it.
+    pub async fn read_destination(
+        &self,
+        (namespace, name): (&str, &str),
+        client: &Client,
+        clock: &dyn Clock,
+    ) -> Result<Option<Arc<Destination>>, Failure> {
+        let mut reader = ObjectReader::of_cache(self, client, clock, namespace);
+        match reader.destination(name).await {
+            Err(failure) if is_absent(&failure) => Ok(None),
+            read => read.map(Some),
+        }
     }
 }
 

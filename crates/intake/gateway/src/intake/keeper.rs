@@ -1,0 +1,80 @@
+//! Stores the second copies of other gateways' events, as it would a sender's retry (ADR 0100).
+
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+
+use super::{
+    deliver::VerifiedRequest,
+    owner::{OTHER_MANIFEST, RingOwner},
+    store::{Submission, open_spec},
+};
+use crate::metrics::LocalReason;
+use base::planted;
+use endpoint::problem::Problem;
+use region::ring::{CopyBody, SecondCopy};
+
+impl RingOwner {
+    pub(super) fn check_takes_copies(&self) -> Result<(), &'static str> {
+        if self.is_leaving() && !planted!(RetiredGatewayKeepsCopy) {
+            return Err("it is stopping or retired");
+        }
+        if !self.intake.choice.may_use_local() {
+            return Err("it is starting, or its --store-mode is `require`");
+        }
+        Ok(())
+    }
+
+    /// `copy` lacks its body. Later ordered events wait for it from now on, however long that takes to arrive.
+    pub(super) async fn keep_or_refuse(
+        &self,
+        mut copy: SecondCopy,
+        body: CopyBody<'_>,
+    ) -> Result<(), String> {
+        let intake = Arc::clone(&self.intake);
+        let ring_write = intake.begin_ring_write();
+        self.check_takes_copies()?;
+        let manifest = intake.manifests.get(&copy.event.ingestor);
+        let manifest = manifest
+            .filter(|it| it.digests.output == copy.output || planted!(KeepsWithOtherOutputs))
+            .ok_or(OTHER_MANIFEST)?;
+        let route = Arc::clone(&manifest.route);
+        let spec = open_spec(&route).or(Err(OTHER_MANIFEST))?.clone();
+        if planted!(CopyGetsKeepersTime) {
+            copy.event.accepted_at = intake.clock.now();
+        }
+        let open_write = intake.local.begin_write(Submission {
+            route: &route,
+            spec: &spec,
+            verified: &VerifiedRequest::of_second_copy(&copy),
+            began_at: intake.clock.instant(),
+        });
+        // The body needs no reservation of memory, because the ring's server holds its own.
+        copy.event.body = body.await?;
+        let storing = async move {
+            let _writes = (ring_write, open_write);
+            let submission = Submission {
+                route: &route,
+                spec: &spec,
+                verified: &VerifiedRequest::of_second_copy(&copy),
+                began_at: intake.clock.instant(),
+            };
+            match intake.store_locally_in_order(submission).await {
+                Ok(stored) if stored.delivered.is_repeat => Ok(()),
+                Ok(_) => {
+                    intake.metrics.count_local_event(LocalReason::SecondCopy);
+                    Ok(())
+                }
+                Err(not_stored) => Err(Problem::from(not_stored).explained().1.to_owned()),
+            }
+        };
+        let local = &self.intake.local;
+        if planted!(KeeperAnswersBeforeSync) {
+            local
+                .tasks
+                .spawn_contained("second copy", storing.map(drop));
+            return Ok(());
+        }
+        local.despite_hang_up(storing.boxed(), |_| false).await
+    }
+}
