@@ -13,6 +13,7 @@ mod omitted_flags;
 mod outage;
 mod recovery;
 mod ring;
+mod second_copies;
 mod servers;
 pub(crate) mod service;
 mod starts;

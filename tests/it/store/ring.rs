@@ -9,7 +9,7 @@ use super::{
 use crate::e2e::process::reserved_port;
 
 /// Starts one gateway for each entry of `own_flags`.
-async fn fleet_with_ring(prefix: &'static str, own_flags: &[&str]) -> Fleet {
+pub(super) async fn fleet_with_ring(prefix: &'static str, own_flags: &[&str]) -> Fleet {
     let count = own_flags.len();
     let mut fleet = Fleet::without_gateways(prefix, count).await;
     let ports: Vec<_> = (0..count).map(|_| reserved_port()).collect();

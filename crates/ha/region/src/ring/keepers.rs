@@ -51,7 +51,11 @@ impl Ring {
     pub async fn keep(&self, copy: &SecondCopy, keeps_order: bool) -> Result<(), String> {
         let (mut reasons, mut silent) = (Vec::new(), 0);
         let mut in_doubt_until = None;
-        for (peer, keeper) in self.keepers(&copy.event.event_id) {
+        for peer in self.keepers(&copy.event.event_id) {
+            // After the wait for a silent gateway, an earlier probe would make the copy look too late.
+            let Some(keeper) = peer.as_keeper(self) else {
+                continue;
+            };
             let sent_at = self.clock.instant();
             let why = match keeper.ask(copy).await {
                 Ok(()) => {
@@ -99,7 +103,7 @@ impl Ring {
     }
 
     /// Returns the gateways in the order in which they are asked. A repeated delivery meets its first copy so.
-    fn keepers(&self, event_id: &str) -> Vec<(Arc<Peer>, Keeper)> {
+    fn keepers(&self, event_id: &str) -> Vec<Arc<Peer>> {
         let with_keeper = |peer: &Arc<Peer>| Some((Arc::clone(peer), peer.as_keeper(self)?));
         let roster = self.roster.lock();
         let mut keepers: Vec<_> = roster.peers.values().filter_map(with_keeper).collect();
@@ -111,7 +115,7 @@ impl Ring {
             let comes_last = is_on_this_node != planted!(SameNodeComesFirst);
             (keeper.was_silent, comes_last, hasher.finish())
         });
-        keepers
+        keepers.into_iter().map(|(peer, _)| peer).collect()
     }
 }
 

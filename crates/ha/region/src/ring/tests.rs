@@ -6,6 +6,7 @@
 )]
 
 mod compression;
+mod copies;
 
 use std::{
     net::SocketAddr,

@@ -9,6 +9,7 @@ mod dropping;
 mod erasure;
 mod filtered;
 mod id_files;
+mod remains;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
