@@ -29,7 +29,7 @@ copy() { # template file
         printf '# Made from charts/zen-fabric/templates/%s by `make charts`; do not edit.\n' "$1"
         "$helm" template zen-fabric "$root/charts/zen-fabric" --namespace zen-system --set drill.enabled=true --set remediation.enabled=true \
             --set teams.enabled=true --set-json 'teams.subjects=[{"kind": "Group", "name": "developers"}]' \
-            --set "gateway.secretNamespaces={team-a}" --show-only "templates/$1" |
+            --set "gateway.secretNamespaces={team-a}" --set gateway.persistence.onlyCopy=true --show-only "templates/$1" |
             awk 'NR == 1 && /^---$/ { next }
                 /^# Source: / { next }
                 /^  labels:$/ { labels = $0; next }

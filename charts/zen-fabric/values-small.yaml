@@ -4,9 +4,10 @@
 #   helm upgrade --install … --values charts/zen-fabric/values-small.yaml
 #
 # While the gateway restarts, senders get no answer and have to deliver again. While the core restarts, accepted events
-# wait.
+# wait. If the gateway's volume is lost, so are the events that wait on it.
 gateway:
   persistence:
+    onlyCopy: true
     size: 1Gi
   resources:
     requests: { cpu: 40m, memory: 64Mi }

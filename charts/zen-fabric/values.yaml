@@ -1,5 +1,5 @@
-# Values of Zen Fabric. The defaults are for a first try; values-ha.yaml is for production, and values-store.yaml adds
-# object storage to it.
+# Values of Zen Fabric. Set gateway.store.url, or gateway.persistence.onlyCopy. With a store, the defaults are for
+# production (docs/production.md). The chart decides each value that is `auto`, and what you write instead wins.
 # docs/install.md explains certificates and upgrades, docs/sizing.md sizing.
 
 image:
@@ -75,16 +75,17 @@ teams:
 gateway:
   # At least 1, and with a store at most 8. Without one, each gateway keeps accepted events on its own volume: run
   # `zen-fabric retire` in a Pod before you scale down (docs/scaling.md). With autoscaling, it is only the initial number.
-  # Empty: as many as are running, and at least defaultReplicas.
+  # Empty: as many as are running, at least defaultReplicas, and with a store at least 3.
   replicas: ""
-  # Number of gateways if `replicas` is empty. Unlike that value, it never makes Helm remove a gateway.
+  # Least number of gateways if `replicas` is empty. Unlike that value, it never makes Helm remove a gateway.
   defaultReplicas: 1
   # Let an upgrade restart the other gateways while one has no working node, although fewer than two then stay ready.
   upgradeWhileDegraded: false
   ring:
     # Whether gateways hand each event to the one that owns its delivery id, so that a sender's retry is delivered once,
     # whichever gateway it reaches. It costs CPU, and traffic between gateways on the port 8088 (docs/ring.md).
-    enabled: false
+    # auto: with a store, which needs it for second copies, unless persistence.onlyCopy is true.
+    enabled: auto
     # Number of gateways that store the events of one webhook. 0: all. Set 3 if 100 or more webhooks share more than
     # three gateways with a store (docs/sizing.md).
     gatewaysPerEndpoint: 0
@@ -92,7 +93,7 @@ gateway:
   # (docs/store.md).
   store:
     # Bucket and prefix, such as s3://acme-webhooks/prod-eu, or with gs:// or az://. Each fleet needs a prefix of
-    # its own. Empty: no store.
+    # its own. Empty: no store, which needs persistence.onlyCopy.
     url: ""
     # URL of an S3-compatible server, such as https://s3.example.com. Empty: the cloud's own.
     endpoint: ""
@@ -102,8 +103,8 @@ gateway:
     # Secret whose entries become variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Empty:
     # workload identity, by serviceAccount.annotations.
     credentialsSecret: ""
-    # While the store is down, prefer accepts events on the gateway's volume, and require answers 503. drain always
-    # uses the volume, so that the store empties before you turn it off.
+    # While the store is down, prefer accepts events on the volumes of two gateways, and require answers 503. drain
+    # always uses one volume, so that the store empties before you turn it off.
     mode: prefer
     # Least time between two writes of a journal to the store, from 1ms to 1s. A longer one costs less, and senders
     # wait longer.
@@ -122,10 +123,10 @@ gateway:
   autoscaling:
     # Needs a store, and the API metrics.k8s.io, which metrics-server provides.
     enabled: false
-    minReplicas: 2
-    # At most 8.
+    minReplicas: 3
+    # At most 8. The memory limits of gateways and cores follow it.
     maxReplicas: 6
-    # In percent of the requested CPU. Raise that request, as values-store.yaml does.
+    # In percent of the requested CPU.
     targetCPUUtilization: 70
     # Additional metrics as in autoscaling/v2.
     extraMetrics: []
@@ -138,8 +139,9 @@ gateway:
   # of the fleet's CA, with which a compromised gateway could pose as a core.
   secretNamespaces: []
   # Read and watch only the Secrets and ConfigMaps that objects name, each by itself. A team's own Role with
-  # resourceNames is then enough, in place of secretNamespaces: the object's status has the command.
-  secretsByName: false
+  # resourceNames is then enough, in place of secretNamespaces: the object's status has the command. auto: with a
+  # store.
+  secretsByName: auto
   # Let each namespace deliver to its own Services, as NAME.NAMESPACE.svc, without an administrator. Gateways may then
   # read Services, and the network policy lets them reach the Pods of teams. See docs/security.md.
   deliverToOwnServices: false
@@ -193,6 +195,10 @@ gateway:
     hostnames: []
     annotations: {}
   persistence:
+    # True says that one volume is enough for an accepted event, because your volumes are replicated or this is a first
+    # try. A lost volume then loses its waiting events. Required without a store. With one, it needs `replicas: 1`, and
+    # lets that gateway accept events while the store is away.
+    onlyCopy: false
     # False: gateways have an emptyDir in place of a claim, and request `size` as ephemeral storage. It needs
     # store.mode require, and an upgrade can't change it (docs/production.md).
     enabled: true
@@ -222,10 +228,12 @@ gateway:
   preStopSeconds: 15
   # Seconds that it may take to finish after that. With a store, the chart adds 10 for handing its journals over.
   gracePeriodSeconds: 40
-  # docs/sizing.md#memory-budgets has what fills a gateway's memory. Set no CPU limit: other Pods take a throttled process for dead.
+  # docs/sizing.md#choose-a-size has what auto comes to. Set no CPU limit: other Pods take a throttled process for dead.
   resources:
-    requests: { cpu: 50m, memory: 128Mi }
-    limits: { memory: 2Gi }
+    # auto: 50m and 128Mi, or with a store 500m and 512Mi.
+    requests: { cpu: auto, memory: auto }
+    # auto: 2Gi, or 3Gi with the ring. With a store 4Gi, and 256Mi more for each gateway above six that may run.
+    limits: { memory: auto }
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -268,8 +276,10 @@ core:
   # docs/sizing.md has what an event costs a core. Set no CPU limit: other cores take a throttled one for dead, and
   # take over its work.
   resources:
-    requests: { cpu: 100m, memory: 96Mi }
-    limits: { memory: 1Gi }
+    # auto: 100m, or with a store 250m.
+    requests: { cpu: auto, memory: 96Mi }
+    # auto: 1Gi. With a store 2Gi, and 256Mi more for each gateway above six that may run.
+    limits: { memory: auto }
   # This and `tolerations` also apply to the chart's Jobs.
   nodeSelector: {}
   tolerations: []
@@ -346,10 +356,11 @@ regions:
     annotations: {}
 
 networkPolicy:
-  # Whether to restrict ingress and egress of all Pods. Your network plugin must enforce it.
-  enabled: false
-  # Address of the Service `kubernetes`, and the control plane's subnets, such as [10.96.0.1/32, 10.0.0.0/24]; required
-  # if enabled. Managed clusters replace their API servers. These commands show the present addresses:
+  # Whether to restrict ingress and egress of all Pods. Your network plugin must enforce it. auto: if you name
+  # `apiServer`, and gateways may then reach public addresses on port 443. true: they reach only what you list.
+  enabled: auto
+  # Address of the Service `kubernetes`, and the control plane's subnets, such as [10.96.0.1/32, 10.0.0.0/24]. Naming
+  # them turns the policies on. Managed clusters replace their API servers. These commands show the present addresses:
   #   kubectl get service kubernetes -n default
   #   kubectl get endpointslices -n default -l kubernetes.io/service-name=kubernetes
   apiServer: []
@@ -369,13 +380,15 @@ networkPolicy:
   monitoring: []
   # Additional egress rules for all Pods, such as for a trace collector.
   extraEgress: []
-  # Additional egress rules for gateways: to the receivers of Destinations, to the store, to URLs from which gateways
-  # fetch keys (docs/schemes.md), and to the APIs at which they register hooks. For all public addresses:
-  #   [{ to: [{ ipBlock: { cidr: 0.0.0.0/0, except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16] } }],
-  #      ports: [{ protocol: TCP, port: 443 }] }]
+  # Egress rules that lead gateways to a store at a private address or on another port than 443, or to the cloud's
+  # service that issues its credentials (docs/store.md).
+  storeEgress: []
+  # Additional egress rules for gateways: to the receivers of Destinations, to URLs from which gateways fetch keys
+  # (docs/schemes.md), and to the APIs at which they register hooks. For the Pods of one namespace:
+  #   [{ to: [{ namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: billing } } }] }]
   gatewayEgress: []
   # False: Helm refuses to put these policies on gateways that already run. True confirms that gatewayEgress names all
-  # their receivers. Null: no such check.
+  # their private receivers. Null: no such check.
   receiversListed: null
 
 tests:
@@ -398,11 +411,11 @@ drill:
 monitoring:
   # `labels` must match the selectors of your Prometheus. kube-prometheus-stack needs {release: NAME OF ITS RELEASE}.
   podMonitor:
-    enabled: false
+    enabled: auto
     labels: {}
     interval: 30s
   rules:
-    enabled: false
+    enabled: auto
     labels: {}
     # URL of docs/runbooks.md, for the links in alerts.
     runbookUrl: docs/runbooks.md
@@ -417,7 +430,7 @@ monitoring:
       # Minutes in which no event waits longer than a minute.
       backlog: 99
   dashboard:
-    enabled: false
+    enabled: auto
     # Grafana's sidecar looks for this label.
     labels: { grafana_dashboard: "1" }
     annotations: {}

@@ -6,15 +6,18 @@
 mod alerts;
 mod applied;
 mod copies;
+mod defaults;
 mod flows;
 mod golden;
 mod lost_gateways;
 mod metrics;
 mod objects;
+mod one_volume;
 mod platform;
 mod production;
 mod regions;
 mod retention;
+mod reused_values;
 mod rights;
 mod rollback;
 mod store;
@@ -84,12 +87,23 @@ impl Charts {
     }
 
     /// Renders the chart as the release `zen-fabric` in the namespace `zen-system`, without the CRDs; returns the YAML.
-    fn template(&self, arguments: &[&str]) -> Result<String, String> {
+    fn template_exactly(&self, arguments: &[&str]) -> Result<String, String> {
         let mut command = self.command(&["template", "zen-fabric"]);
         command.arg(self.chart());
         command.args(["--namespace=zen-system", "--set=crds.enabled=false"]);
         output_of(command.args(arguments))
     }
+
+    /// Like [`Self::template_exactly`], after the values of [`only_copy`].
+    fn template(&self, arguments: &[&str]) -> Result<String, String> {
+        self.template_exactly(&[&[only_copy().as_str()], arguments].concat())
+    }
+}
+
+/// Returns Helm's flag for values that choose one volume. Later values with a store must take that choice back.
+fn only_copy() -> String {
+    let file = root().join("tests/it/charts/only-copy.yaml");
+    format!("--values={}", file.display())
 }
 
 /// Renders the chart with Helm 3, which must accept the arguments.
@@ -100,8 +114,18 @@ fn render(arguments: &[&str]) -> String {
 
 /// Renders the chart with these files of values.
 fn render_files(paths: &[PathBuf]) -> String {
+    render(&[&values_flag(paths)])
+}
+
+/// Renders the chart with these files of values, and no others.
+#[track_caller]
+fn render_only(paths: &[PathBuf]) -> String {
+    charts().template_exactly(&[&values_flag(paths)]).unwrap()
+}
+
+fn values_flag(paths: &[PathBuf]) -> String {
     let paths = Vec::from_iter(paths.iter().map(|path| path.to_str().unwrap()));
-    render(&["--values", &paths.join(",")])
+    format!("--values={}", paths.join(","))
 }
 
 /// Runs a program, and returns its output, or its error output if it failed.

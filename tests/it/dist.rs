@@ -41,7 +41,13 @@ fn release_is_complete() {
     let chart = out.join(format!("zen-fabric-{version}.tgz"));
     let render = |chart: &Path, values: &[&str]| {
         let mut command = Command::new(&helm);
-        stdout_of(command.args(["template", "x"]).arg(chart).args(values))
+        let store = "--set=gateway.store.url=s3://zen/eu,gateway.store.keySecret=key";
+        stdout_of(
+            command
+                .args(["template", "x", store])
+                .arg(chart)
+                .args(values),
+        )
     };
     let mut words = messages.split_whitespace();
     let digest = words.find(|word| word.starts_with("sha256:")).unwrap();

@@ -15,7 +15,8 @@ wins. Called with (list $ "core").
 {{- define "zen-fabric.podAnnotations" -}}
 {{- $all := (index . 0).Values -}}
 {{- $own := dict -}}
-{{- if and (eq (index . 1) "gateway") (not $all.gateway.persistence.enabled) -}}
+{{- /* These emptyDirs hold nothing that must stay, but would keep cluster-autoscaler from removing a node. */ -}}
+{{- if or (eq (index . 1) "core") (and (eq (index . 1) "gateway") (not $all.gateway.persistence.enabled)) -}}
 {{- $own = dict "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" "data" -}}
 {{- end -}}
 {{- include "zen-fabric.overlay" (list $own $all.podAnnotations (index $all (index . 1)).podAnnotations) -}}

@@ -653,6 +653,7 @@ fn rules() -> Value {
         "--set=monitoring.rules.enabled=true",
         super::store::STORE,
         super::store::AUTOSCALING,
+        "--set=gateway.autoscaling.minReplicas=2",
     ]));
     all.retain(|object| object["kind"] == "PrometheusRule");
     all[0]["spec"].take()

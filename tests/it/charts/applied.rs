@@ -10,7 +10,7 @@ use super::{
     charts,
     golden::values_files,
     objects::objects,
-    output_of, render, render_files, rights, run_with_input,
+    only_copy, output_of, render, render_files, rights, run_with_input,
     store::{AUTOSCALING, STORE},
     upgrades, users,
 };
@@ -18,6 +18,8 @@ use crate::{common::assert_contains, repository::read};
 
 /// Kinds of other projects that the chart uses, but whose CRDs the test's API server doesn't have.
 const FOREIGN: [&str; 3] = ["HTTPRoute", "PodMonitor", "PrometheusRule"];
+
+const NO_POLICIES: &str = "WARNING: the chart installs no network policies";
 
 pub(super) struct World(RealCluster);
 
@@ -50,8 +52,13 @@ impl World {
         self.helm_with_hooks(&format!("{line} --no-hooks"))
     }
 
+    /// The values begin with those of [`only_copy`].
     pub(super) fn helm_with_hooks(&self, line: &str) -> Result<String, String> {
-        let mut command = charts().command(&Vec::from_iter(line.split(' ')));
+        let (mut words, only_copy) = (Vec::from_iter(line.split(' ')), only_copy());
+        if !line.starts_with("uninstall ") {
+            words.insert(1, &only_copy);
+        }
+        let mut command = charts().command(&words);
         command.env("KUBECONFIG", self.0.kubeconfig(&User::admin()));
         output_of(command.current_dir(charts().chart()))
     }
@@ -108,6 +115,7 @@ const SETS: &[&[&str]] = &[
     &["ha", "regions", "tenants", "remediation"],
     &["load-balancer", "teams", "without-claims"],
     &["store", "store-server"],
+    &["production", "ipv6"],
     &["platform", "drill"],
     &["scaled-by-events", "drill", "gateway-sidecar"],
     &["ingress", "network", "monitoring"],
@@ -234,12 +242,29 @@ fn programs_have_their_rights(world: &World) {
 }
 
 fn only_a_draining_store_can_be_removed(world: &World, upgrade: &str) {
-    let store = "--set=gateway.store.url=s3://zen/eu,gateway.store.keySecret=keys";
-    world.helm(&format!("{upgrade} {store}")).unwrap();
+    let notes = world.helm(&format!("{upgrade} {STORE}")).unwrap();
+    assert!(!notes.contains("on one volume"), "{notes}");
     let drain = "gateway.store.mode=drain";
     assert_contains(&world.helm(upgrade).unwrap_err(), drain);
-    world.helm(&format!("{upgrade} {store},{drain}")).unwrap();
+    world.helm(&format!("{upgrade} {STORE},{drain}")).unwrap();
+    protections_go_only_on_purpose(world, upgrade);
+}
+
+/// The gateways run with the ring and with Secrets by name, and `upgrade` has no value for either.
+fn protections_go_only_on_purpose(world: &World, upgrade: &str) {
+    let refusal = world.helm(upgrade).unwrap_err();
+    assert_contains(&refusal, "gateway.ring.enabled, gateway.secretsByName");
+    let off = "--set=gateway.ring.enabled=false,gateway.secretsByName=false";
+    world.helm(&format!("{upgrade} {off}")).unwrap();
     world.helm(upgrade).unwrap();
+}
+
+fn named_addresses_bring_policies_that_go_only_on_purpose(world: &World, upgrade: &str) {
+    let named = format!("{upgrade} --set=networkPolicy.apiServer={{10.0.0.10/32}}");
+    assert!(!world.helm(&named).unwrap().contains(NO_POLICIES));
+    assert_contains(&world.helm(upgrade).unwrap_err(), "networkPolicy.enabled");
+    let off = format!("{named},networkPolicy.enabled=false");
+    assert_contains(&world.helm(&off).unwrap(), NO_POLICIES);
 }
 
 fn an_omitted_history_size_stays(world: &World, upgrade: &str) {
@@ -268,6 +293,9 @@ fn life_of_a_release(world: &World) {
     for part in [
         "http://zen-fabric-gateway.zen-system.svc/hooks/",
         "helm test zen-fabric",
+        "Each accepted event is on one volume",
+        NO_POLICIES,
+        "networkPolicy.apiServer",
         "WARNING: events travel over plain HTTP",
         "WARNING: core.resources.limits.cpu throttles cores",
     ] {
@@ -293,14 +321,8 @@ fn life_of_a_release(world: &World) {
 
     let production = "--set=gateway.ring.enabled=true,gateway.secretsByName=true";
     world.helm(&format!("{upgrade} {production}")).unwrap();
-    assert_contains(
-        &world.helm(upgrade).unwrap_err(),
-        "add -f charts/zen-fabric/values-ha.yaml",
-    );
-    world
-        .helm(&format!("{upgrade} --set=gateway.secretsByName=true"))
-        .unwrap();
-    world.helm(upgrade).unwrap();
+    protections_go_only_on_purpose(world, upgrade);
+    named_addresses_bring_policies_that_go_only_on_purpose(world, upgrade);
     only_a_draining_store_can_be_removed(world, upgrade);
     an_omitted_history_size_stays(world, upgrade);
 

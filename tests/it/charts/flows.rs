@@ -7,7 +7,7 @@ use std::net::Ipv4Addr;
 use ipnet::Ipv4Net;
 use serde_json::{Value, json};
 
-use super::{objects::objects, render};
+use super::{objects::objects, render, store::STORE, wrong_values::assert_refused};
 
 /// An endpoint of a network connection: a Pod with its namespace and component, or an address outside the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -102,8 +102,12 @@ fn pod_labels(namespace: &str, component: &str) -> Value {
 fn matches_peer(end: End, peer: &Value) -> bool {
     match (end, peer["ipBlock"]["cidr"].as_str()) {
         (End::Address(address), Some(cidr)) => {
-            let network: Ipv4Net = cidr.parse().unwrap();
-            network.contains(&Ipv4Addr::from(address))
+            let is_in = |cidr: &str| {
+                let network: Ipv4Net = cidr.parse().unwrap();
+                network.contains(&Ipv4Addr::from(address))
+            };
+            let mut exceptions = items(&peer["ipBlock"]["except"]).iter();
+            is_in(cidr) && !exceptions.any(|it| is_in(it.as_str().unwrap()))
         }
         (End::Pod(namespace, component), None) => {
             let namespace_labels = json!({ "kubernetes.io/metadata.name": namespace });
@@ -261,5 +265,84 @@ fn a_drill_under_policies_sends_to_the_service() {
         ]);
         let flag = "--url=http://zen-fabric-gateway.zen-system.svc:8000\n";
         assert_eq!(text.contains(flag), expected, "{values}");
+    }
+}
+
+const ADDRESSES: &str = "--set=networkPolicy.apiServer={10.0.0.10/32}";
+
+fn policies(arguments: &[&str]) -> Vec<Value> {
+    let mut policies = objects(&render(arguments));
+    policies.retain(|object| object["kind"] == "NetworkPolicy");
+    policies
+}
+
+#[test]
+#[ignore = "needs helm: make test-ignored"]
+fn named_addresses_turn_the_policies_on_unless_the_user_says_no() {
+    assert_eq!(policies(&[STORE]).len(), 0);
+    assert_eq!(policies(&[ADDRESSES]).len(), 3);
+    assert_eq!(policies(&[STORE, ADDRESSES]).len(), 3);
+    let off = "--set=networkPolicy.enabled=false";
+    assert_eq!(policies(&[STORE, ADDRESSES, off]).len(), 0);
+}
+
+#[test]
+#[ignore = "needs helm: make test-ignored"]
+fn further_rules_take_neither_public_addresses_nor_the_bucket_nor_the_ring_away() {
+    let bucket = "--set=networkPolicy.storeEgress[0].to[0].ipBlock.cidr=10.1.0.1/32";
+    let receiver = "--set=networkPolicy.gatewayEgress[0].to[0].ipBlock.cidr=10.2.0.1/32";
+    let policies = policies(&[STORE, ADDRESSES, bucket, receiver]);
+    for (from, to, port, works) in [
+        (GATEWAY, OUTSIDE, 443, true),
+        (GATEWAY, OUTSIDE, 80, false),
+        (CORE, OUTSIDE, 443, false),
+        (GATEWAY, End::Address([10, 1, 0, 1]), 9000, true),
+        (GATEWAY, End::Address([10, 2, 0, 1]), 8080, true),
+        (GATEWAY, End::Address([10, 3, 0, 1]), 443, false),
+        (GATEWAY, End::Address([100, 64, 0, 1]), 443, false),
+        (GATEWAY, End::Address([169, 254, 0, 1]), 443, false),
+        (GATEWAY, GATEWAY, 8088, true),
+        (STRANGER, GATEWAY, 8088, false),
+    ] {
+        let allowed = allows(&policies, "Egress", from, to, port)
+            && allows(&policies, "Ingress", to, from, port);
+        assert_eq!(allowed, works, "{from:?} → {to:?}, port {port}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm: make test-ignored"]
+fn policies_that_the_user_has_enabled_open_only_what_is_listed_and_the_ring() {
+    let listed =
+        "--set=networkPolicy.enabled=true,networkPolicy.gatewayEgress[0].ports[0].port=9000";
+    let policies = policies(&[STORE, ADDRESSES, listed]);
+    let reaches = |to, port| allows(&policies, "Egress", GATEWAY, to, port);
+    assert!(reaches(OUTSIDE, 9000) && !reaches(OUTSIDE, 443));
+    assert!(reaches(GATEWAY, 8088) && allows(&policies, "Ingress", GATEWAY, GATEWAY, 8088));
+}
+
+#[test]
+#[ignore = "needs helm: make test-ignored"]
+fn a_private_bucket_needs_its_own_value() {
+    let with = |endpoint: &str| {
+        let receiver = "networkPolicy.gatewayEgress[0].ports[0].port=8080";
+        format!(
+            "{STORE},gateway.store.endpoint={endpoint},{receiver},networkPolicy.apiServer[0]=10.0.0.10/32"
+        )
+    };
+    for private in [
+        "http://s3.example.com",
+        "https://s3.example.com:9000",
+        "https://minio",
+        "https://s3.storage.svc",
+        "https://s3.storage.svc.cluster.local:443/",
+        "https://172.20.0.1",
+    ] {
+        assert_refused(&with(private), &["networkPolicy.storeEgress is needed"]);
+        let rule = "--set=networkPolicy.storeEgress[0].ports[0].port=9000";
+        render(&[&with(private), rule]);
+    }
+    for public in ["https://s3.example.com:443", "https://203.0.113.7"] {
+        render(&[&with(public)]);
     }
 }

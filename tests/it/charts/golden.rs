@@ -118,10 +118,13 @@ fn openshift_chooses_the_groups_of_volumes() {
 #[test]
 #[ignore = "needs helm: make test-ignored"]
 fn monitoring_follows_the_cluster() {
-    let automatic = "--set=monitoring.podMonitor.enabled=auto,monitoring.rules.enabled=auto";
-    let without = render(&[automatic]);
-    let with = render(&[automatic, "--api-versions=monitoring.coreos.com/v1"]);
-    for kind in ["kind: PodMonitor", "kind: PrometheusRule"] {
+    let without = render(&[STORE]);
+    let with = render(&[STORE, "--api-versions=monitoring.coreos.com/v1"]);
+    for kind in [
+        "kind: PodMonitor",
+        "kind: PrometheusRule",
+        "zen-fabric-dashboard",
+    ] {
         assert!(with.contains(kind) && !without.contains(kind), "{kind}");
     }
 }
@@ -134,7 +137,7 @@ fn helm_4_renders_the_same() {
     let ha = three.chart().join("values-ha.yaml");
     let ha = format!("--values={}", ha.display());
     let api = "--set=networkPolicy.apiServer={10.0.0.10/32}";
-    for values in [&[][..], &[&ha, api], &[STORE, AUTOSCALING]] {
+    for values in [&[][..], &[&ha, api], &[STORE, AUTOSCALING], &[STORE, api]] {
         let [three, four] = [three, &four].map(|charts| lines(&charts.template(values).unwrap()));
         assert_eq!(three, four);
     }

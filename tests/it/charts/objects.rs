@@ -11,6 +11,17 @@ pub(super) fn objects(text: &str) -> Vec<Value> {
     documents.into_iter().filter(Value::is_object).collect()
 }
 
+/// Returns the object of a kind and name in the YAML that Helm has rendered.
+pub(super) fn find(text: &str, kind: &str, name: &str) -> Option<Value> {
+    let mut all = objects(text).into_iter();
+    all.find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
+}
+
+/// Returns the spec of the gateways' `StatefulSet`.
+pub(super) fn gateways(text: &str) -> Value {
+    find(text, "StatefulSet", "zen-fabric-gateway").unwrap()["spec"].take()
+}
+
 /// Returns kind and name of a Kubernetes object, such as `Deployment zen-fabric-core`.
 fn name(object: &Value) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();

@@ -65,7 +65,7 @@ fn a_parent_chart_switches_it_on_and_off() {
         ("enabled=false", false, false),
         ("crds.enabled=false", true, false),
     ] {
-        let set = format!("--set=zen-fabric.{values}");
+        let set = format!("--set=zen-fabric.gateway.persistence.onlyCopy=true,zen-fabric.{values}");
         let mut command = charts().command(&["template", "platform", &set]);
         let text = output_of(command.arg(parent.path())).unwrap();
         let has = |kind: &str| text.contains(&format!("\nkind: {kind}\n"));

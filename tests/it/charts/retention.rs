@@ -6,6 +6,7 @@ use super::{objects::objects, render};
 fn passed(flag: &str, values: &str) -> Vec<String> {
     let rendered = objects(&render(&[
         &format!("--set-json=gateway={{{values}}}"),
+        "--set=gateway.persistence.onlyCopy=true",
         "--show-only=templates/gateway/statefulset.yaml",
     ]));
     let container = &rendered[0]["spec"]["template"]["spec"]["containers"][0];

@@ -67,14 +67,14 @@ fn refused(settings: Settings) -> Vec<(String, String)> {
 #[test]
 #[ignore = "needs Helm: make test-ignored"]
 fn the_last_release_starts_with_the_charts_own_values() {
-    let defaults = rendered_settings(&[root().join("charts/zen-fabric/values.yaml")]);
+    let defaults = rendered_settings(&[root().join("charts/zen-fabric/values-small.yaml")]);
     let commands = ["certify ca", "certify peer", "check", "core", "gateway"];
     assert_eq!(Vec::from_iter(defaults.keys()), commands);
     assert!(defaults["gateway"].contains("--journal-letter-age"));
     assert!(defaults["check"].contains("ZEN_FABRIC_ONLY_FLEET"));
     assert_eq!(refused(defaults), []);
-    // These add values-ha.yaml and values-store.yaml.
-    for case in ["ha", "store"] {
+    // The last two add values-ha.yaml and values-store.yaml.
+    for case in ["production", "ha", "store"] {
         let settings = rendered_settings(&values_files(&[case]));
         assert_eq!(refused(settings), [], "{case}");
     }

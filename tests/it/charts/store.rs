@@ -3,28 +3,24 @@
 
 use serde_json::Value;
 
-use super::{objects::objects, render, wrong_values::assert_refused};
+use super::{
+    objects::{self, find},
+    render,
+    wrong_values::assert_refused,
+};
 
-pub(super) const STORE: &str =
-    "--set=gateway.store.url=s3://webhooks/prod,gateway.store.keySecret=key";
+pub(super) const STORE: &str = "--set=gateway.store.url=s3://webhooks/prod,gateway.store.keySecret=key,gateway.persistence.onlyCopy=false";
 pub(super) const AUTOSCALING: &str = "--set=gateway.autoscaling.enabled=true";
 
-/// Returns the object of a kind and name in the YAML that Helm has rendered.
-fn find(text: &str, kind: &str, name: &str) -> Option<Value> {
-    let mut all = objects(text).into_iter();
-    all.find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
-}
-
 fn gateways(arguments: &[&str]) -> Value {
-    let set = find(&render(arguments), "StatefulSet", "zen-fabric-gateway");
-    set.unwrap()["spec"].take()
+    objects::gateways(&render(arguments))
 }
 
 /// Argo CD renders the chart like this, without a cluster in which it could look the number up.
 #[test]
 #[ignore = "needs helm: make test-ignored"]
 fn autoscaling_begins_with_all_gateways() {
-    for (replicas, expected) in [("1", 2), ("4", 4), ("null", 2)] {
+    for (replicas, expected) in [("1", 3), ("4", 4), ("null", 3)] {
         let replicas = format!("--set=gateway.replicas={replicas}");
         let spec = gateways(&[STORE, AUTOSCALING, &replicas]);
         assert_eq!(spec["replicas"], expected, "{replicas}");
@@ -55,8 +51,8 @@ fn teams_reach_every_gateway_that_the_autoscaler_may_add() {
     let pods = [0, 1, 2, 3, 4].map(|ordinal| format!("zen-fabric-gateway-{ordinal}"));
     // Commands expect the minimum, and look for the others until they find one absent.
     let names = find(&text, "ConfigMap", "zen-fabric-gateways").unwrap();
-    assert_eq!(names["data"]["pods"], pods[..2].join(","));
-    assert_eq!(names["data"]["furtherPods"], pods[2..].join(","));
+    assert_eq!(names["data"]["pods"], pods[..3].join(","));
+    assert_eq!(names["data"]["furtherPods"], pods[3..].join(","));
     let role = find(&text, "Role", "zen-fabric-teams").unwrap();
     let ports = pods.map(|pod| format!("https:{pod}:8087"));
     assert_eq!(role["rules"][1]["resourceNames"], Value::from_iter(ports));
@@ -128,14 +124,14 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ),
     (
         "networkPolicy.enabled=true,networkPolicy.apiServer={10.0.0.10/32}",
-        &["networkPolicy.gatewayEgress is needed"],
+        &["networkPolicy.storeEgress is needed"],
     ),
 ];
 
 /// The same beside [`STORE`] and [`AUTOSCALING`].
 const MISTAKES_WITH_AUTOSCALING: &[(&str, &[&str])] = &[
     (
-        "gateway.store.url=,gateway.store.keySecret=",
+        "gateway.store.url=,gateway.store.keySecret=,gateway.persistence.onlyCopy=true",
         &["gateway.autoscaling.enabled needs gateway.store.url"],
     ),
     (

@@ -53,6 +53,7 @@ pub(super) fn respect_what_is_running(world: &World) {
     a_gateway_without_a_node_stops_an_upgrade(world);
     no_job_gives_the_autoscaler_time_to_interfere(world);
     only_a_new_installation_goes_without_claims(world);
+    claims_keep_their_size_and_class(world);
     new_policies_need_a_confirmation(world);
 }
 
@@ -63,6 +64,11 @@ fn an_omitted_number_removes_no_gateway(world: &World) {
         ("-f values-ha.yaml --set=networkPolicy.enabled=false", 3),
         ("--set=gateway.defaultReplicas=4", 4),
         ("--set=gateway.replicas=1", 1),
+        (
+            "-f values-small.yaml --set=gateway.persistence.size=10Gi",
+            3,
+        ),
+        (STORE, 3),
     ] {
         assert_eq!(
             gateways(world, values)["spec"]["replicas"],
@@ -158,6 +164,17 @@ fn only_a_new_installation_goes_without_claims(world: &World) {
     assert_contains(&render(world, STORE).unwrap_err(), "run without claims");
     let moved = format!("{without},gateway.store.url=s3://webhooks/other");
     assert_contains(&render(world, &moved).unwrap_err(), "the old store");
+}
+
+fn claims_keep_their_size_and_class(world: &World) {
+    install(world, "-f values-small.yaml");
+    let refusal = render(world, STORE).unwrap_err();
+    assert_contains(&refusal, "set gateway.persistence.size=1Gi");
+    let same_size = format!("{STORE},gateway.persistence.size=1024Mi");
+    render(world, &same_size).unwrap();
+    let other_class = format!("{same_size},gateway.persistence.storageClass=fast");
+    let refusal = render(world, &other_class).unwrap_err();
+    assert_contains(&refusal, "gateway.persistence.storageClass");
 }
 
 fn new_policies_need_a_confirmation(world: &World) {

@@ -78,7 +78,7 @@ spec:
             - { name: peers, containerPort: 8083 }
           {{- include "zen-fabric.probes" . | nindent 10 }}
           securityContext: {{- include "zen-fabric.containerSecurity" . | nindent 12 }}
-          resources: {{- toYaml $core.resources | nindent 12 }}
+          resources: {{- include "zen-fabric.resources" (list . "core") | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/zen-fabric }
             - { name: peer, mountPath: /etc/zen-fabric/peer, readOnly: true }

@@ -36,7 +36,7 @@ spec:
                 - --namespace={{ .Release.Namespace }}
                 {{- /* Its policy leads only to the gateways. Their own certificate wouldn't have the Service's name. */}}
                 {{- $hasUrl := regexMatch "(^| )--url=" (join " " $drill.extraArgs) }}
-                {{- if and .Values.networkPolicy.enabled (not .Values.gateway.tls.secretName) (not $hasUrl) }}
+                {{- if and (include "zen-fabric.hasPolicies" .) (not .Values.gateway.tls.secretName) (not $hasUrl) }}
                 - --url=http://{{ include "zen-fabric.fullname" . }}-gateway.{{ .Release.Namespace }}.svc:{{ include "zen-fabric.port" . }}
                 {{- end }}
                 {{- with include "zen-fabric.extraArgs" (list . "drill" $drill.extraArgs) }}

@@ -11,7 +11,9 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- $gateway := .Values.gateway -}}
 {{- if kindIs "string" $gateway.replicas -}}
 {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
-{{ max $gateway.defaultReplicas ($running.spec).replicas }}
+{{- /* Three, so that two are left for an event's copies while one restarts. An autoscaler has its own minimum. */ -}}
+{{- $least := ternary 3 1 (and (not (empty $gateway.store.url)) (not $gateway.autoscaling.enabled)) -}}
+{{ max $least $gateway.defaultReplicas ($running.spec).replicas }}
 {{- else if $gateway.replicas -}}
 {{ $gateway.replicas }}
 {{- end -}}
@@ -24,6 +26,16 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{ $gateway.autoscaling.minReplicas }}
 {{- else -}}
 {{ include "zen-fabric.gatewayReplicas" . }}
+{{- end -}}
+{{- end }}
+
+{{/* The most gateways that may run with a store. If somebody else sets the number, all that a store allows. */}}
+{{- define "zen-fabric.mostGateways" -}}
+{{- $scale := .Values.gateway.autoscaling -}}
+{{- if $scale.enabled -}}
+{{ $scale.maxReplicas }}
+{{- else -}}
+{{ include "zen-fabric.gatewayReplicas" . | default 8 }}
 {{- end -}}
 {{- end }}
 
@@ -58,7 +70,6 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- define "zen-fabric.checkStore" -}}
 {{- $gateway := .Values.gateway -}}
 {{- $store := $gateway.store -}}
-{{- $network := .Values.networkPolicy -}}
 {{- range $gateway.extraArgs -}}
 {{- with regexFind "^--store[^=]*" . -}}
 {{- fail (printf "gateway.extraArgs has %s: remove it, and set up the store with gateway.store" .) -}}
@@ -81,9 +92,7 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- if gt $replicas 8 -}}
 {{- fail (printf "gateway.replicas is %v, but a store has journals for at most 8 gateways: lower it" $replicas) -}}
 {{- end -}}
-{{- if and $network.enabled (not (or $network.gatewayEgress $network.extraEgress)) -}}
-{{- fail "networkPolicy.gatewayEgress is needed with a store and network policies: a rule that lets gateways reach the store. docs/store.md has examples" -}}
-{{- end -}}
+{{- include "zen-fabric.checkWayToStore" . -}}
 {{- else -}}
 {{- if $gateway.externalStores -}}
 {{- fail "gateway.store.url is needed with gateway.externalStores: recovered events move into this cluster's own store" -}}
@@ -92,6 +101,26 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- if get $store . -}}
 {{- fail (printf "gateway.store.url is needed with gateway.store.%s: the bucket and a prefix, such as s3://acme-webhooks/prod-eu. To run without a store, remove both" .) -}}
 {{- end -}}
+{{- end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Fails if the network policies can't lead to the store, as far as its URL tells. */}}
+{{- define "zen-fabric.checkWayToStore" -}}
+{{- $network := .Values.networkPolicy -}}
+{{- if and (include "zen-fabric.hasPolicies" .) (not $network.storeEgress) -}}
+{{- if include "zen-fabric.opensPublicAddresses" . -}}
+{{- with .Values.gateway.store.endpoint -}}
+{{- $host := (urlParse .).host | lower | trimSuffix ":443" -}}
+{{- $hasOtherPort := or (hasPrefix "http://" .) (regexMatch `:[0-9]+$` $host) -}}
+{{- $privateName := `^[^.:]+$|\.(svc|local|internal)\.?$|\.svc\.` -}}
+{{- $privateAddress := `^(10|192\.168|172\.(1[6-9]|2[0-9]|3[01]))(\.[0-9]+)+$|^\[f` -}}
+{{- if or $hasOtherPort (regexMatch $privateName $host) (regexMatch $privateAddress $host) -}}
+{{- fail (printf "networkPolicy.storeEgress is needed: the network policies let gateways reach public addresses on port 443, and gateway.store.endpoint is %s. Add a rule that leads there. docs/store.md#on-an-s3-compatible-server has an example" .) -}}
+{{- end -}}
+{{- end -}}
+{{- else if not (or $network.gatewayEgress $network.extraEgress) -}}
+{{- fail "networkPolicy.storeEgress is needed with a store and networkPolicy.enabled=true: a rule that lets gateways reach the store. Or set networkPolicy.enabled=auto, which lets them reach public addresses on port 443" -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

@@ -1,16 +1,28 @@
 {{/*
-Refuses an upgrade that takes the ring, secretsByName and the network policies from a running installation at once:
-its command lacks values-ha.yaml, and would also remove gateways with their events.
+Refuses an upgrade in which `auto` would take a protection from a running installation, as when its command lacks a file
+of values, or removes the store.
 */}}
 {{- define "zen-fabric.checkUpgrade" -}}
 {{- $gateway := .Values.gateway -}}
-{{- if not (or $gateway.ring.enabled $gateway.secretsByName .Values.networkPolicy.enabled) -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
-{{- $running := toJson .spec.template.spec.containers -}}
-{{- if and (contains "--secrets-by-name" $running) (contains "ZEN_RING" $running) -}}
-{{- fail "the gateways run with the settings of values-ha.yaml, which this upgrade would undo: add -f charts/zen-fabric/values-ha.yaml before your own values, and with a store also values-store.yaml. To leave those settings on purpose, upgrade once with gateway.secretsByName=true" -}}
+{{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) -}}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $containers := toJson ((($running.spec).template).spec).containers -}}
+{{- $lost := list -}}
+{{- if not (include "zen-fabric.hasStore" .) -}}
+{{- if and (contains "ZEN_RING" $containers) (not (contains "ZEN_RING" (toJson $gateway.extraEnv))) (not (kindIs "bool" $gateway.ring.enabled)) -}}
+{{- $lost = append $lost "gateway.ring.enabled" -}}
+{{- end -}}
+{{- if and (contains "--secrets-by-name" $containers) (not (include "zen-fabric.hasExtraSetting" (list . "secrets-by-name"))) (not (kindIs "bool" $gateway.secretsByName)) -}}
+{{- $lost = append $lost "gateway.secretsByName" -}}
 {{- end -}}
 {{- end -}}
+{{- if and $running (not (kindIs "bool" .Values.networkPolicy.enabled)) (not .Values.networkPolicy.apiServer) -}}
+{{- if lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name | dig "metadata" "labels" "helm.sh/chart" "" -}}
+{{- $lost = append $lost "networkPolicy.enabled" -}}
+{{- end -}}
+{{- end -}}
+{{- with $lost -}}
+{{- fail (printf "this upgrade would turn off what the gateways run with: %s. If you installed with further files of values, such as values-ha.yaml, pass them again. Otherwise set each of these values to true or false" (join ", " .)) -}}
 {{- end -}}
 {{- end }}
 
@@ -70,7 +82,7 @@ update ignores the disruption budget. A gateway that is unready for another reas
 {{- $policy := lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name -}}
 {{- $hasThesePolicies := dig "metadata" "annotations" "zen.io/receivers-listed" "" $policy -}}
 {{- if and (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) (not $hasThesePolicies) -}}
-{{- fail "this upgrade puts new network policies on running gateways, which then can't deliver to receivers that networkPolicy.gatewayEgress doesn't name. List all of them there, and set networkPolicy.receiversListed=true. \"Move a running region\" in deploy/regions/README.md has the steps, and says how to leave a region as it is" -}}
+{{- fail "this upgrade puts new network policies on running gateways, which then can't deliver to private receivers that networkPolicy.gatewayEgress doesn't name. List all of them there, and set networkPolicy.receiversListed=true. To go on without policies, set networkPolicy.enabled=false" -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

@@ -38,6 +38,6 @@ spec:
   selector: {{- include "zen-fabric.selector" (list . "gateway") | nindent 4 }}
   ports:
     - { name: journal, port: 8084, targetPort: journal }
-    {{- if .Values.gateway.ring.enabled }}
+    {{- if include "zen-fabric.hasRing" . }}
     - { name: ring, port: 8088, targetPort: ring }
     {{- end }}

@@ -8,18 +8,19 @@
 {{- if and $caName (contains "--fetch-ca" (join " " $gateway.extraArgs)) }}
 {{- fail "gateway.trustedCa sets --fetch-ca: remove that flag from gateway.extraArgs" }}
 {{- end }}
-{{- include "zen-fabric.checkUpgrade" . }}
 {{- include "zen-fabric.checkNodes" . }}
 {{- include "zen-fabric.checkStoreRemoval" . }}
 {{- include "zen-fabric.checkStore" . }}
 {{- include "zen-fabric.checkClaims" . }}
+{{- include "zen-fabric.checkCopies" . }}
+{{- include "zen-fabric.checkUpgrade" . }}
 {{- $hasClaims := $gateway.persistence.enabled }}
-{{- $resources := $gateway.resources }}
+{{- $resources := include "zen-fabric.resources" (list . "gateway") | fromYaml }}
 {{- if not $hasClaims }}
-{{- $resources = merge (deepCopy ($resources | default dict)) (dict "requests" (dict "ephemeral-storage" $gateway.persistence.size)) }}
+{{- $resources = merge $resources (dict "requests" (dict "ephemeral-storage" $gateway.persistence.size)) }}
 {{- end }}
 {{- $hasStore := include "zen-fabric.hasStore" . }}
-{{- $hasRing := $gateway.ring.enabled }}
+{{- $hasRing := include "zen-fabric.hasRing" . }}
 {{- /* After its last answer, a gateway needs up to 10 s to hand its stored journals over. */}}
 {{- $gracePeriod := add $gateway.preStopSeconds $gateway.gracePeriodSeconds (ternary 10 0 (not (empty $hasStore))) }}
 apiVersion: apps/v1
@@ -112,7 +113,7 @@ spec:
             {{- with include "zen-fabric.removedHistoryFlag" . }}
             - {{ . }}
             {{- end }}
-            {{- if $gateway.secretsByName }}
+            {{- if include "zen-fabric.readsSecretsByName" . }}
             - --secrets-by-name
             {{- end }}
             - {{ include "zen-fabric.url" . | printf "--public-url=%s" | quote }}
@@ -161,6 +162,11 @@ spec:
             {{- if $hasRing }}
             # Sets --ring.
             - { name: ZEN_RING, value: {{ include "zen-fabric.gatewayAddresses" (list . 8088) | quote }} }
+            {{- if not (contains `"name":"NODE_NAME"` (toJson $gateway.extraEnv)) }}
+            # Second copies go to other nodes first.
+            - name: NODE_NAME
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            {{- end }}
             {{- end }}
             {{- with $gateway.extraEnv }}
             {{- toYaml . | nindent 12 }}

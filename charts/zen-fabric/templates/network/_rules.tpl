@@ -30,6 +30,31 @@
 {{- end }}
 {{- end }}
 
+{{/* The rules that lead to a cloud's bucket, to Slack, and to any other public address with HTTPS. */}}
+{{- define "zen-fabric.publicEgress" -}}
+{{- $network := .Values.networkPolicy -}}
+- to:
+    - ipBlock:
+        cidr: 0.0.0.0/0
+        except: [10.0.0.0/8, 172.16.0.0/12, 192.168.0.0/16, 100.64.0.0/10, 169.254.0.0/16]
+    {{- if contains ":" .Values.bindAddress }}
+    - ipBlock: { cidr: "2000::/3" }
+    {{- end }}
+  ports:
+    - { protocol: TCP, port: 443 }
+{{- if not $network.dns }}
+# For Amazon's VPC CNI, as above: resolvers may be in the last two of these exceptions.
+- to:
+    - ipBlock: { cidr: 100.64.0.0/10 }
+    - ipBlock: { cidr: 169.254.0.0/16 }
+  ports:
+    {{- range $network.dnsPorts }}
+    - { protocol: UDP, port: {{ . }} }
+    - { protocol: TCP, port: {{ . }} }
+    {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* The rule that leads to the API server, as a list of one. */}}
 {{- define "zen-fabric.apiServerEgress" -}}
 {{- $network := .Values.networkPolicy -}}
@@ -45,7 +70,7 @@
 
 {{/* "true" if the gateways get that rule, and their policy in the cluster doesn't have it yet. */}}
 {{- define "zen-fabric.changesApiServerRule" -}}
-{{- if .Values.networkPolicy.enabled -}}
+{{- if include "zen-fabric.hasPolicies" . -}}
 {{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) -}}
 {{- $policy := lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name -}}
 {{- $rule := include "zen-fabric.apiServerEgress" . | fromYamlArray | first -}}

@@ -1,4 +1,4 @@
-{{- if and .Values.networkPolicy.enabled (include "zen-fabric.testsForward" .) }}
+{{- if and (include "zen-fabric.hasPolicies" .) (include "zen-fabric.testsForward" .) }}
 # The test Pod sends an event to each gateway. The policy for jobs allows its other connections.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

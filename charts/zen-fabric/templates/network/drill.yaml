@@ -1,4 +1,4 @@
-{{- if and .Values.networkPolicy.enabled .Values.drill.enabled }}
+{{- if and (include "zen-fabric.hasPolicies" .) .Values.drill.enabled }}
 # A drill reaches the gateways themselves. Where it is to go through your load balancer or proxy, let it out
 # by networkPolicy.extraEgress.
 apiVersion: networking.k8s.io/v1

@@ -1,4 +1,4 @@
-{{- if .Values.networkPolicy.enabled }}
+{{- if include "zen-fabric.hasPolicies" . }}
 {{- include "zen-fabric.checkReceivers" . }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -55,7 +55,7 @@ spec:
         - { protocol: TCP, port: {{ include "zen-fabric.teamsPort" . }} }
     {{- end }}
     {{- include "zen-fabric.metricsIngress" . | nindent 4 }}
-    {{- if .Values.gateway.ring.enabled }}
+    {{- if include "zen-fabric.hasRing" . }}
     - from:
         - podSelector:
             matchLabels: {{- include "zen-fabric.selector" (list . "gateway") | nindent 14 }}
@@ -74,7 +74,7 @@ spec:
         - { protocol: TCP, port: {{ $port }} }
         {{- end }}
     {{- end }}
-    {{- if .Values.gateway.ring.enabled }}
+    {{- if include "zen-fabric.hasRing" . }}
     - to:
         - podSelector:
             matchLabels: {{- include "zen-fabric.selector" (list . "gateway") | nindent 14 }}
@@ -88,7 +88,11 @@ spec:
             matchExpressions:
               - { key: kubernetes.io/metadata.name, operator: NotIn, values: [kube-system, {{ quote .Release.Namespace }}] }
     {{- end }}
-    {{- with concat (.Values.networkPolicy.extraEgress | default list) (.Values.networkPolicy.gatewayEgress | default list) }}
+    {{- if include "zen-fabric.opensPublicAddresses" . }}
+    {{- include "zen-fabric.publicEgress" . | nindent 4 }}
+    {{- end }}
+    {{- $network := .Values.networkPolicy }}
+    {{- with concat ($network.extraEgress | default list) ($network.gatewayEgress | default list) ($network.storeEgress | default list) }}
     {{- toYaml . | nindent 4 }}
     {{- end }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{- if .Values.networkPolicy.enabled }}
+{{- if include "zen-fabric.hasPolicies" . }}
 # For the Job that makes the CA, and the Pod that checks the fleet. It comes before the Job, which couldn't
 # reach the API server in a namespace where everything is denied by default.
 apiVersion: networking.k8s.io/v1

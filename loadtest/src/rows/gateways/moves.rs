@@ -23,10 +23,10 @@ use crate::rig::{Bench, TIMEOUT, float};
 /// Number of parts in which a history is filled. Its size is read after each.
 const STEPS: u64 = 10;
 
-/// `maxReplicas` of charts/zen-fabric/values-store.yaml.
+/// The chart's default for `gateway.autoscaling.maxReplicas`.
 const MAX_REPLICAS: usize = 6;
 
-/// Limits of memory in that file.
+/// The chart's limits of memory for that many gateways with a store.
 const GATEWAY_LIMIT_MIB: f64 = 4_096.0;
 const CORE_LIMIT_MIB: f64 = 2_048.0;
 

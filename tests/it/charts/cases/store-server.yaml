@@ -1,5 +1,6 @@
 # An S3-compatible server, and a fixed number of gateways.
 gateway:
+  persistence: { onlyCopy: false }
   replicas: 2
   store:
     url: s3://webhooks/prod

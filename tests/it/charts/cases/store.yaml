@@ -1,5 +1,6 @@
 # after values-ha.yaml values-store.yaml
 gateway:
+  persistence: { onlyCopy: false }
   store: { url: "s3://acme-webhooks/prod-eu", keySecret: zen-store-key }
   externalStores: { us: "s3://acme-ohio/prod-us?region=us-east-2" }
   serviceAccount:

@@ -1,5 +1,5 @@
 gateway:
-  persistence: { enabled: false }
+  persistence: { enabled: false, onlyCopy: false }
   store: { url: "s3://acme-webhooks/prod-eu", keySecret: zen-store-key, mode: require }
 # The way to the store, for a set of cases with network policies.
 networkPolicy:

@@ -27,6 +27,8 @@ spec:
         app.kubernetes.io/name: zen-fabric
         app.kubernetes.io/instance: zen-fabric
         app.kubernetes.io/component: core
+      annotations:
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
     spec:
       serviceAccountName: zen-fabric-core
       # Variables of Services would be read as settings.

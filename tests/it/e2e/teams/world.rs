@@ -204,7 +204,7 @@ impl World {
         self.kubectl("create namespace zen-system");
         let mut helm = Command::new(provided::find("helm").unwrap());
         helm.args("template zen-fabric charts/zen-fabric --namespace=zen-system".split(' '));
-        helm.arg("--values=tests/it/charts/cases/teams.yaml");
+        helm.arg("--values=tests/it/charts/only-copy.yaml,tests/it/charts/cases/teams.yaml");
         helm.arg(
             "--set=teams.subjects[1].kind=Group,teams.subjects[1].name=system:serviceaccounts:shop",
         );

@@ -1,0 +1,3 @@
+# The choice that the chart demands, for tests of something else.
+gateway:
+  persistence: { onlyCopy: true }
