@@ -13,11 +13,11 @@ export HELM KUBECTL NAMESPACE
 # The region's cluster. `R` is looked at first, since most targets can't do without it.
 region = $(if $(wildcard $(R).yaml),$(R),$(error name a region: make $@ R=eu))
 context = $(shell sed -n 's/^  context: *//p' $(region).yaml)
-values = --namespace $(NAMESPACE) --values fleet.yaml --values $(CHART)/values-ha.yaml --values $(CHART)/values-store.yaml \
-	--values production.yaml --values handover.yaml --values stores/$(region).yaml --values $(region).yaml
-# For regions that were installed without the production set-up: see "Move a running region" in README.md.
-ifeq ($(SETUP),basic)
-values = --namespace $(NAMESPACE) --values fleet.yaml --values handover.yaml --values $(region).yaml
+values = --namespace $(NAMESPACE) --values fleet.yaml --values $(region).yaml
+# 0.7.0 read these, and a region must not lose their values unnoticed.
+unread = $(strip $(wildcard production.yaml handover.yaml stores/*.yaml) $(if $(SETUP),SETUP))
+ifneq ($(unread),)
+$(error a region takes only fleet.yaml and its own file: move the values of $(unread) there, as "Upgrade to 0.8.0" in CHANGELOG.md says)
 endif
 
 help: ## Show what each target does
@@ -37,7 +37,7 @@ apply: ## R=region: install or upgrade the region, and wait until it runs (not w
 check: ## R=region: ask whether its fleet is healthy, and why not
 	@./wave.sh check $(region)
 
-handover: ## Write handover.yaml, by which the regions know each other, with the certificates of their clusters
+handover: ## Write the regions' addresses and the certificates of their clusters into fleet.yaml
 	@./wave.sh handover
 
 promote: ## WAVE=2 CORE=0.8.0, then WAVE=2 GATEWAY=0.8.0: when earlier waves stay healthy, commit the version

@@ -1,5 +1,6 @@
 # Argo CD: one Application for each region. Fill in the address of your repository, twice.
-# Argo CD lacks the chart's checks: if your regions already run, first read "Move a running region" in README.md.
+# Argo CD lacks the chart's checks: if your regions already run without network policies, first read
+# "Limits" in README.md.
 apiVersion: argoproj.io/v1alpha1
 kind: ApplicationSet
 metadata:
@@ -31,11 +32,6 @@ spec:
           releaseName: zen-fabric
           valueFiles:
             - ../../deploy/regions/fleet.yaml
-            - values-ha.yaml
-            - values-store.yaml
-            - ../../deploy/regions/production.yaml
-            - ../../deploy/regions/handover.yaml
-            - ../../deploy/regions/stores/{{ .region }}.yaml
             - ../../deploy/regions/{{ .region }}.yaml
           # Argo CD can't look how many cores there are.
           parameters: [{ name: core.autoscaling.initialReplicas, value: "3" }]

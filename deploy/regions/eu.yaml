@@ -12,5 +12,11 @@ global:
 region: eu
 gateway:
   image: { tag: "0.8.0" } # gateway
+  store: { url: "s3://acme-webhooks/prod-eu" }
+  # The stores from which `zen-fabric recover` can move events here.
+  externalStores: { us: "s3://acme-webhooks/prod-us" }
 core:
   image: { tag: "0.8.0" } # core
+networkPolicy:
+  # The Service `kubernetes`, and the control plane's subnets.
+  apiServer: [10.96.0.1/32, 10.0.0.0/24]

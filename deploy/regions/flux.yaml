@@ -1,4 +1,4 @@
-# Flux: apply this in the cluster of one region, with its two files under `valuesFiles`. Fill in the address of your
+# Flux: apply this in the cluster of one region, with its own file under `valuesFiles`. Fill in the address of your
 # repository.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: GitRepository
@@ -31,9 +31,4 @@ spec:
       valuesFiles:
         - ./charts/zen-fabric/values.yaml
         - ./deploy/regions/fleet.yaml
-        - ./charts/zen-fabric/values-ha.yaml
-        - ./charts/zen-fabric/values-store.yaml
-        - ./deploy/regions/production.yaml
-        - ./deploy/regions/handover.yaml
-        - ./deploy/regions/stores/eu.yaml
         - ./deploy/regions/eu.yaml

@@ -8,7 +8,7 @@
 #
 # Variables: MINUTES (how long earlier waves must stay healthy), PROBE (a command that must succeed, too,
 # for each region, whose name is in $REGION), PROMETHEUS (the address of each region's, with $REGION for its name),
-# SETUP (as in the Makefile), HELM, KUBECTL, NAMESPACE.
+# HELM, KUBECTL, NAMESPACE.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
@@ -41,10 +41,7 @@ tag() { # region role
 # Runs `zen-fabric check` in the region's cluster, in the Pod that `helm test` has. It needs no release of
 # Helm, so it works with Argo CD and Flux, too. A healthy fleet of another version proves nothing.
 check() { # region
-    local kubectl phase='' tries=0 role runs files=fleet.yaml,handover.yaml,$1.yaml
-    if [[ ${SETUP:-} != basic && -f stores/$1.yaml ]]; then
-        files=fleet.yaml,$chart/values-ha.yaml,$chart/values-store.yaml,production.yaml,handover.yaml,stores/$1.yaml,$1.yaml
-    fi
+    local kubectl phase='' tries=0 role runs
     kubectl=("$KUBECTL" --context "$(field "$1" context)" --namespace "$NAMESPACE")
     for role in core gateway; do
         runs=$("${kubectl[@]}" get deployments,statefulsets --selector "app.kubernetes.io/name=zen-fabric,app.kubernetes.io/component=$role" \
@@ -56,7 +53,7 @@ check() { # region
     done
     "${kubectl[@]}" delete pod zen-fabric-check --ignore-not-found >/dev/null
     "$HELM" template zen-fabric "$chart" --namespace "$NAMESPACE" \
-        --values "$files" --show-only templates/tests/check.yaml |
+        --values "fleet.yaml,$1.yaml" --show-only templates/tests/check.yaml |
         "${kubectl[@]}" apply --filename - >/dev/null
     until [[ $phase == Succeeded || $phase == Failed ]]; do
         ((++tries <= 240)) || die "$1: the Pod zen-fabric-check doesn't end: ${phase:-unknown}"
@@ -115,8 +112,11 @@ promote() { # wave core gateway
 # Writes where gateways of each region are reached, and the certificate by which the others know them.
 handover() {
     local region address weight ca line text
-    text=$'# Where the gateways of each region are reached by the others, and by which certificate they are known.\n'
-    text+=$'# Written by `make handover`; do not edit.\nregions:\n  all:\n'
+    local begin='^  # BEGIN of what `make handover`' end='^  # END of what `make handover`'
+    if ! grep -q "$begin" fleet.yaml || ! grep -q "$end" fleet.yaml; then
+        die 'fleet.yaml needs the lines "# BEGIN of what `make handover` writes" and "# END of what `make handover` writes" around regions.all'
+    fi
+    text=$'  all:\n'
     for region in $(regions -ge 0); do
         address=$(field "$region" address) weight=$(field "$region" weight)
         [[ -n $address ]] || die "$region.yaml has no address under global: where do gateways of other regions reach this one?"
@@ -126,8 +126,9 @@ handover() {
         printf -v line '    %s:\n      address: "%s"\n      weight: %s\n      ca: |\n' "$region" "$address" "${weight:-100}"
         text+=$line$(sed 's/^/        /' <<<"$ca")$'\n'
     done
-    printf '%s' "$text" >handover.yaml
-    git diff --stat -- handover.yaml
+    { sed "/$begin/q" fleet.yaml && printf '%s' "$text" && sed -n "/$end/,\$p" fleet.yaml; } >fleet.new
+    mv fleet.new fleet.yaml
+    git diff --stat -- fleet.yaml
 }
 
 # The newest promotion that no later commit has reverted: gateways go back before cores.

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::{
     charts, copy,
     objects::{lines, objects},
-    output_of, render_files,
+    output_of, render_only,
 };
 use crate::{
     common::{assert_contains, root, stdout_of},
@@ -22,8 +22,10 @@ fn every_region_renders() {
     let folder = root().join("deploy/regions");
     for region in ["eu", "us"] {
         let own_file = format!("{region}.yaml");
-        let values = ["fleet.yaml", "handover.yaml", &own_file].map(|name| folder.join(name));
-        assert_contains(&render_files(&values), &format!("--region={region}\n"));
+        let values = ["fleet.yaml", &own_file].map(|name| folder.join(name));
+        let rendered = render_only(&values);
+        assert_contains(&rendered, &format!("--region={region}\n"));
+        assert_contains(&rendered, "--cluster-name=production\n");
         for name in ["applicationset.yaml", "README.md"] {
             assert_contains(&read(folder.join(name)), &own_file);
         }
@@ -34,20 +36,19 @@ fn every_region_renders() {
 #[ignore = "needs helm: make test-ignored"]
 fn make_argo_cd_and_flux_install_the_production_set_up() {
     let world = World::new();
-    let make = |setup: &str| {
-        let mut command = world.command("make");
-        command.args(["--silent", "render", "R=eu", setup]);
-        let helm = format!("{} --set=crds.enabled=false", charts().helm.display());
-        stdout_of(command.env("HELM", helm))
-    };
-    let (production, basic) = (make("SETUP="), make("SETUP=basic"));
+    let mut make = world.command("make");
+    make.args(["--silent", "render", "R=eu"]);
+    let helm = format!("{} --set=crds.enabled=false", charts().helm.display());
+    let production = stdout_of(make.env("HELM", helm));
     for part in [
         "--store=",
         "--external-store=us=",
         "ZEN_RING",
         "kind: NetworkPolicy",
+        "kind: HorizontalPodAutoscaler",
+        "kind: PriorityClass",
     ] {
-        assert!(production.contains(part) && !basic.contains(part), "{part}");
+        assert_contains(&production, part);
     }
     assert!(!production.contains("kind: PodMonitor"));
 
@@ -62,8 +63,11 @@ fn make_argo_cd_and_flux_install_the_production_set_up() {
         let text = read(format!("deploy/regions/{name}.yaml")).replace("{{ .region }}", "eu");
         let manifest = objects(&text).pop().unwrap();
         let files = manifest.pointer(pointer).unwrap().as_array().unwrap();
+        // Flux reads the chart's defaults only if they are listed.
+        let is_own = |file: &&Value| !file.as_str().unwrap().ends_with("/values.yaml");
+        assert_eq!(files.iter().filter(is_own).count(), 2, "{name}");
         let path = |file: &Value| root().join(base).join(file.as_str().unwrap());
-        let rendered = render_files(&Vec::from_iter(files.iter().map(path)));
+        let rendered = render_only(&Vec::from_iter(files.iter().map(path)));
         assert_eq!(lines(&rendered), lines(&production), "{name}");
     }
 }
@@ -181,10 +185,17 @@ fn make_prints_objects_and_nothing_else() {
 #[ignore = "needs helm: make test-ignored"]
 fn handover_introduces_regions() {
     let world = World::new();
-    world.make("handover").unwrap();
     let folder = world.path("deploy/regions");
-    let values = ["fleet.yaml", "handover.yaml", "us.yaml"].map(|name| folder.join(name));
-    let objects = objects(&render_files(&values));
+    let values = ["fleet.yaml", "us.yaml"].map(|name| folder.join(name));
+    let own_values = "  service: { type: NodePort }\n";
+    fs::write(&values[0], read(&values[0]) + own_values).unwrap();
+    let [first, second] = [(); 2].map(|()| {
+        world.make("handover").unwrap();
+        read(&values[0])
+    });
+    assert_eq!(first, second);
+    assert!(first.ends_with(own_values));
+    let objects = objects(&render_only(&values));
     let regions = objects.iter().find(|object| {
         object["kind"] == "ConfigMap" && object["metadata"]["name"] == "zen-fabric-regions"
     });
@@ -197,6 +208,26 @@ fn handover_introduces_regions() {
     ] {
         assert_contains(lines, line);
     }
+}
+
+#[test]
+fn handover_leaves_a_file_without_its_marks_alone() {
+    let world = World::new();
+    let file = world.path("deploy/regions/fleet.yaml");
+    let text = read(&file).replace("# END of", "# End of");
+    fs::write(&file, &text).unwrap();
+    assert_contains(&world.make("handover").unwrap_err(), "needs the lines");
+    assert_eq!(read(&file), text);
+}
+
+#[test]
+fn values_that_no_region_reads_are_refused() {
+    let world = World::new();
+    let basic = world.make("apply R=eu SETUP=basic").unwrap_err();
+    assert_contains(&basic, "move the values of SETUP");
+    fs::write(world.path("deploy/regions/production.yaml"), "").unwrap();
+    let leftover = world.make("apply R=eu").unwrap_err();
+    assert_contains(&leftover, "move the values of production.yaml");
 }
 
 #[test]
