@@ -2,15 +2,15 @@
 
 use harness::{
     endpoints::SECRET,
-    error::{Error, Result},
+    error::{Attempt as _, Error, Result},
     objects::{LEASES, name_of, text},
     receiver::{HEALTHY, Receiver},
 };
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     cluster::{Cluster, PODS, Size},
-    manual::{block, filled_block},
+    manual::{block, filled_block, line},
     print_progress,
     relay::open_to_pods,
 };
@@ -19,6 +19,9 @@ use crate::{
 pub(crate) const NAMESPACE: &str = "zen-system";
 
 pub(crate) const PAGE: &str = "docs/production.md";
+
+/// The guide's file of values.
+pub(crate) const VALUES: &str = "my.yaml";
 
 /// The guide's installation in a cluster.
 pub(crate) struct Guide<'c>(pub(crate) &'c Cluster);
@@ -78,13 +81,12 @@ impl Guide<'_> {
 
     /// Step 3.
     pub(crate) fn write_values(&self) -> Result<()> {
-        let cloud = block("docs/store.md", "s3.storage.svc")?
-            .replace("10.0.0.10", &self.0.api_server().ip().to_string())
-            .replace("gateway:\n", &block("docs/install.md", "company-ca")?);
-        self.0.shell.write("cloud.yaml", &cloud)?;
-        self.0
-            .shell
-            .write("my.yaml", &block(PAGE, "className: traefik")?)
+        self.write_values_with(&[])
+    }
+
+    fn write_values_with(&self, further: &[String]) -> Result<()> {
+        let values = values(&self.0.api_server().ip().to_string(), further)?;
+        self.0.shell.write(VALUES, &values)
     }
 
     /// Step 5, with the key of the lab's senders, and the further Ingestor `orders`.
@@ -101,11 +103,12 @@ impl Guide<'_> {
             .await
     }
 
-    /// Runs the guide's last `helm upgrade` with further flags, and waits for the new Pods.
+    /// Step 7, with further flags for its `helm upgrade`. Waits for the new Pods.
     pub(crate) async fn upgrade(&self, flags: &str) -> Result<()> {
-        let commands = block(PAGE, "kind: Middleware")?;
-        self.run(&format!("{} {flags}", commands.trim_end()))
-            .await?;
+        self.run(&block(PAGE, "kind: Middleware")?).await?;
+        self.write_values_with(&[block(PAGE, "router.middlewares")?])?;
+        let install = line(PAGE, "helm upgrade --install")?;
+        self.run(&format!("{install} {flags}")).await?;
         self.until_ready().await
     }
 
@@ -142,22 +145,44 @@ impl Guide<'_> {
     }
 
     async fn run(&self, commands: &str) -> Result<()> {
-        self.0
-            .shell
-            .with("files", files()?)
-            .run(commands)
-            .await
-            .map(drop)
+        self.0.shell.run(commands).await.map(drop)
     }
 }
 
-/// Returns the files of values in step 4, with commas between them.
-pub(crate) fn files() -> Result<String> {
-    let commands = block(PAGE, "helm test")?;
-    let files = commands
-        .lines()
-        .find_map(|line| line.strip_prefix("files="));
-    files
-        .map(str::to_owned)
-        .ok_or_else(|| Error::new(format!("find `files=` in {PAGE}")))
+/// Merges the guide's values with those for the lab's store and its CA, and with further blocks of YAML.
+fn values(api_server: &str, further: &[String]) -> Result<String> {
+    let blocks = [
+        filled_block(PAGE, "10.0.0.0/24", &format!("{api_server}/32"))?,
+        block("docs/store.md", "s3.storage.svc")?,
+        block("docs/install.md", "company-ca")?,
+    ];
+    let mut values = json!({});
+    for block in blocks.iter().chain(further) {
+        let part: Value = serde_saphyr::from_str(block).attempt(format!("read {block}"))?;
+        json_patch::merge(&mut values, &part);
+    }
+    serde_saphyr::to_string(&values).attempt(format!("write {VALUES}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{PAGE, Value, block, json, values};
+
+    #[test]
+    fn the_manuals_values_make_one_file() {
+        let retries = block(PAGE, "router.middlewares").unwrap();
+        let text = values("192.0.2.1", &[retries]).unwrap();
+        let values: Value = serde_saphyr::from_str(&text).unwrap();
+        let (gateway, network) = (&values["gateway"], &values["networkPolicy"]);
+        assert_eq!(
+            network["apiServer"],
+            json!(["10.96.0.1/32", "192.0.2.1/32"])
+        );
+        assert_eq!(network["storeEgress"][0]["ports"][0]["port"], 8333);
+        assert_eq!(gateway["store"]["interval"], "100ms");
+        assert_eq!(gateway["store"]["credentialsSecret"], "zen-store-login");
+        assert_eq!(gateway["trustedCa"]["configMapName"], "company-ca");
+        assert_eq!(gateway["ingress"]["className"], "traefik");
+        assert!(gateway["ingress"]["annotations"].is_object());
+    }
 }

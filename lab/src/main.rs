@@ -155,7 +155,7 @@ async fn inside(cli: &Cli) -> Result<bool> {
     let guide = Guide(&cluster);
     let _receiver = guide.start_cluster(Size::ThreeZones).await?;
     guide.write_values()?;
-    cluster.start_prometheus(&guide::files()?).await?;
+    cluster.start_prometheus(guide::VALUES).await?;
     print_progress(&welcome(&cli.plan));
     std::future::pending().await
 }

@@ -184,9 +184,12 @@ impl Trial {
                      --timeout=10m zen-fabric";
         let chart = self.cluster.shell.path("charts/zen-fabric");
         let chart = chart.to_string_lossy();
+        let has_store = values.iter().any(|it| it.contains("gateway.store.url="));
+        let only_copy = format!("--set=gateway.persistence.onlyCopy={}", !has_store);
         let words: Vec<&str> = usual
             .split_whitespace()
             .chain([chart.as_ref()])
+            .chain([only_copy.as_str()])
             .chain(values.iter().copied())
             .collect();
         self.run("helm", &words).await?;

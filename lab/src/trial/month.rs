@@ -68,7 +68,13 @@ pub(super) async fn run(trial: &Trial, names: &[String]) -> Result<bool> {
         "month/no-claims" => (Setup::NoClaims, ",no-claims.yaml"),
         _ => (Setup::Alerts, ",one-node.yaml,drill.yaml"),
     };
-    let (cluster, files) = (&trial.cluster, guide::files()? + own_files);
+    let is_old = first == "upgrade";
+    let guides_files = if is_old {
+        install::OLD_FILES
+    } else {
+        "my.yaml,autoscalers.yaml"
+    };
+    let (cluster, files) = (&trial.cluster, format!("{guides_files}{own_files}"));
     let month = Month {
         trial,
         cluster,
@@ -78,7 +84,7 @@ pub(super) async fn run(trial: &Trial, names: &[String]) -> Result<bool> {
         traffic: Traffic::default(),
     };
     let steps = Steps::new(&[cluster]);
-    let install = Box::pin(month.install(first == "upgrade"));
+    let install = Box::pin(month.install(is_old));
     let Some(receiver) = steps.run("installation", install).await else {
         return Ok(steps.finish(group));
     };

@@ -14,7 +14,7 @@ use super::{INGESTORS, RATE, Trial};
 /// Time for which events are sent before and after the upgrade.
 const AROUND: Duration = Duration::from_secs(15);
 
-/// Values for production, with the API server's address, which each user must set.
+/// Values for a ring of gateways under network policies, with the API server's address, which each user must set.
 pub(super) const PRODUCTION: [&str; 2] = [
     "--values=charts/zen-fabric/values-ha.yaml",
     "--set=networkPolicy.apiServer={10.96.0.1/32,198.18.0.1/32}",

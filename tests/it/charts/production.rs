@@ -2,11 +2,10 @@
 
 use std::fs;
 
-use super::render_files;
-use crate::{
-    common::{assert_contains, root},
-    repository::read,
-};
+use serde_json::{Value, json};
+
+use super::{charts, output_of};
+use crate::{common::assert_contains, repository::read};
 
 fn yaml_blocks(page: &str) -> Vec<String> {
     let text = read(page);
@@ -16,25 +15,28 @@ fn yaml_blocks(page: &str) -> Vec<String> {
         .collect()
 }
 
+/// The user has the packaged chart, as from a registry, and one file.
 #[test]
 #[ignore = "needs helm: make test-ignored"]
-fn the_guides_values_give_the_recommended_set_up_on_each_cloud() {
-    let [values] = yaml_blocks("docs/production.md").try_into().unwrap();
+fn the_guides_one_file_gives_the_recommended_set_up_on_each_cloud() {
+    let guide = yaml_blocks("docs/production.md");
     let clouds = yaml_blocks("docs/store.md");
     assert_eq!(clouds.len(), 5);
     let dir = tempfile::tempdir().unwrap();
-    let files = [
-        root().join("charts/zen-fabric/values-ha.yaml"),
-        root().join("charts/zen-fabric/values-store.yaml"),
-        dir.path().join("cloud.yaml"),
-        dir.path().join("my.yaml"),
-    ];
-    fs::write(&files[3], values).unwrap();
+    let helm =
+        |arguments: &[&str]| output_of(charts().command(arguments).current_dir(&dir)).unwrap();
+    helm(&["package", charts().chart().to_str().unwrap()]);
+    let package = format!("zen-fabric-{}.tgz", env!("CARGO_PKG_VERSION"));
     for cloud in clouds {
-        fs::write(&files[2], cloud).unwrap();
-        let rendered = render_files(&files);
+        let mut values = json!({ "crds": { "enabled": false } });
+        for block in guide.iter().chain([&cloud]) {
+            json_patch::merge(&mut values, &parse(block));
+        }
+        fs::write(dir.path().join("my.yaml"), values.to_string()).unwrap();
+        let rendered = helm(&["template", "zen-fabric", &package, "--values=my.yaml"]);
         for part in [
-            "minReplicas: 3",
+            "kind: NetworkPolicy",
+            "kind: PodDisruptionBudget",
             "ZEN_RING",
             "--store=",
             "--mark-lost-gateways=zen-fabric-gateway-0,",
@@ -51,15 +53,21 @@ fn the_guides_values_give_the_recommended_set_up_on_each_cloud() {
     }
 }
 
-fn parse(text: &str) -> serde_json::Value {
+fn parse(text: &str) -> Value {
     serde_saphyr::from_str(text).unwrap()
 }
 
-/// Argo CD and Flux apply this file to running regions, where a new volume size fails, and a longer interval slows
+fn values_of_eu() -> Value {
+    let mut values = parse(&read("deploy/regions/fleet.yaml"));
+    json_patch::merge(&mut values, &parse(&read("deploy/regions/eu.yaml")));
+    values
+}
+
+/// Argo CD and Flux apply these files to running regions, where a new volume size fails, and a longer interval slows
 /// ordered keys down.
 #[test]
 fn a_running_region_keeps_its_sizes_and_its_commit_interval() {
-    let region = parse(&read("deploy/regions/production.yaml"));
+    let region = values_of_eu();
     assert_eq!(region["gateway"]["historyBytes"], "2Gi");
     assert!(region["gateway"]["persistence"]["size"].is_null());
     assert!(region["gateway"]["store"]["interval"].is_null());
@@ -68,18 +76,13 @@ fn a_running_region_keeps_its_sizes_and_its_commit_interval() {
 #[test]
 fn a_new_region_has_the_guides_values() {
     let guide = parse(&yaml_blocks("docs/production.md")[0]);
-    let mut region = parse(&read("deploy/regions/production.yaml"));
+    let mut region = values_of_eu();
     let added = parse(&yaml_blocks("deploy/regions/README.md")[0]);
-    for (name, value) in added.as_object().unwrap() {
-        region["gateway"][name] = value.clone();
-    }
-    // fleet.yaml has the image, and the way in for senders, which ignores marks on lost gateways.
-    let elsewhere = [
-        "repository",
-        "ingress",
-        "trustedProxies",
-        "markLostGateways",
-    ];
+    json_patch::merge(&mut region["gateway"], &added);
+    let store = region["gateway"]["store"].as_object_mut().unwrap();
+    store.retain(|name, _| name != "endpoint" && name != "credentialsSecret");
+    // Senders come through a load balancer, which ignores marks on lost gateways.
+    let elsewhere = ["ingress", "trustedProxies", "markLostGateways"];
     for (section, values) in guide.as_object().unwrap() {
         for (name, value) in values.as_object().into_iter().flatten() {
             if !elsewhere.contains(&name.as_str()) {

@@ -16,6 +16,10 @@ use crate::{
 
 const UPGRADE: &str = "docs/upgrade.md";
 
+/// The files of values in the guide of 0.7.0. Its users keep them when they upgrade.
+pub(super) const OLD_FILES: &str =
+    "charts/zen-fabric/values-ha.yaml,charts/zen-fabric/values-store.yaml,cloud.yaml,my.yaml";
+
 impl Month<'_> {
     /// Starts the cluster, installs the fleet and connects the team. Returns the team's receiver.
     pub(super) async fn install(&self, is_old: bool) -> Result<Receiver> {
@@ -33,6 +37,7 @@ impl Month<'_> {
         let receiver = Box::pin(guide.start_cluster(size)).await?;
         guide.create_secrets().await?;
         let install = line(guide::PAGE, "helm upgrade --install")?;
+        let install = install.replace(guide::VALUES, r#""$files""#);
         if let Some(commit) = old_commit {
             self.install_old(&install, commit).await?;
         } else {
@@ -55,6 +60,7 @@ impl Month<'_> {
 
     fn write_values(&self) -> Result<()> {
         Guide(self.cluster).write_values()?;
+        self.shell.configure(".", "autoscalers.yaml")?;
         self.shell.configure(".", "no-claims.yaml")?;
         self.shell
             .with("REPLICAS", 3)
@@ -65,26 +71,28 @@ impl Month<'_> {
         )
     }
 
-    /// Fills the folder `old` with the program of `--image`, and its commit's chart and values. Returns the commit.
+    /// Fills the folder `old` with the program of `--image`, and its commit's chart and values. Those values also
+    /// replace today's. Returns the commit.
     async fn check_out_old(&self) -> Result<&str> {
         let (commit, program) = self.trial.plan.others.first().ok_or_else(|| {
             Error::new("find the release to upgrade from: name it with --image COMMIT=BINARY")
         })?;
         let unpack = r#"mkdir old
-            git -C "$REPOSITORY" -c safe.directory='*' archive "$COMMIT" charts docs/production.md | tar -xC old
-            cp cloud.yaml no-claims.yaml old/"#;
+            git -C "$REPOSITORY" -c safe.directory='*' archive "$COMMIT" charts docs | tar -xC old"#;
         self.shell.with("COMMIT", commit).run(unpack).await?;
         link(program, &self.shell.path("old/zen-fabric"))?;
-        let page = self.shell.path("old").join(guide::PAGE);
-        self.shell.write(
-            "old/my.yaml",
-            &block(&page.to_string_lossy(), "className: traefik")?,
-        )?;
-        // An upgrade can't change the volumes' size, so the user keeps the sizes that the old guide had.
-        let keep_sizes = r"sed -i -E '/^  (historyBytes|persistence):/d' my.yaml
-            grep -E '^  (historyBytes|persistence):' old/my.yaml > old/sizes
-            sed -i '/^gateway:/r old/sizes' my.yaml";
-        self.shell.run(keep_sizes).await?;
+        let old_block = |page: &str, words: &str| {
+            block(&self.shell.path("old").join(page).to_string_lossy(), words)
+        };
+        let cloud = old_block("docs/store.md", "s3.storage.svc")?
+            .replace("10.0.0.10", &self.cluster.api_server().ip().to_string())
+            .replace("gateway:\n", &old_block("docs/install.md", "company-ca")?);
+        self.shell.write("cloud.yaml", &cloud)?;
+        let own = old_block(guide::PAGE, "className: traefik")?;
+        self.shell.write(guide::VALUES, &own)?;
+        self.shell
+            .run("cp cloud.yaml my.yaml no-claims.yaml old/")
+            .await?;
         Ok(commit)
     }
 

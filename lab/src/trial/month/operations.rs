@@ -17,7 +17,7 @@ use crate::{
 const AUTOSCALERS: Kind = ("autoscaling/v2", "horizontalpodautoscalers");
 const GATEWAYS: &str = "zen-fabric-gateway";
 
-/// The autoscaler's minimum in `values-store.yaml`.
+/// The chart's default for the autoscaler's minimum.
 const FEWEST: usize = 3;
 
 /// Further requests a second, for which the autoscaler must add a gateway.
