@@ -1,5 +1,8 @@
 //! Says what a journal is to its gateway, which has several if it has a store. It does no I/O.
 
+/// A gateway with a store appends this to its Pod's name to name its local journal.
+pub const LOCAL_SUFFIX: &str = "-local";
+
 /// What a gateway has last said about one of its journals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum JournalRole {

@@ -14,6 +14,7 @@ mod journal_role;
 pub mod kstatus;
 pub mod loops;
 pub mod lost_gateways;
+pub mod mistakes;
 pub mod notification;
 mod observations;
 pub mod remediation;
@@ -23,4 +24,4 @@ pub mod sources;
 pub mod watched;
 
 pub use context::{Context, Gateway, ObservationRoom, Ownership, RecentGateway};
-pub use journal_role::JournalRole;
+pub use journal_role::{JournalRole, LOCAL_SUFFIX};

@@ -17,7 +17,7 @@ use tokio::time::{sleep, timeout};
 
 pub(super) use self::destination::PacedDestination;
 use self::{clocks::Clocks, ordered_queue::Gateways};
-use crate::{Context, Gateway};
+use crate::{Context, Gateway, JournalRole};
 use base::{Bucket, DestinationUid, LogId, wait::sleep_until};
 use reports::pace::{Ask, MAX_ASKS, PaceRequest, Subject};
 
@@ -87,8 +87,12 @@ impl Pacer {
     pub(super) fn gateways(context: &Context) -> Gateways {
         let recent = context.ownership.recent_gateways();
         let quiet = recent.iter().filter(|it| it.role.forwards_nothing());
+        let local = recent
+            .iter()
+            .filter(|it| it.gateway.is_some() && matches!(it.role, JournalRole::Local { .. }));
         Gateways {
             quiet: quiet.map(|it| it.log).collect(),
+            local: local.map(|it| it.log).collect(),
             recent: recent
                 .iter()
                 .map(|it| (it.log, it.name.to_string()))

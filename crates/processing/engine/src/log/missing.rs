@@ -9,11 +9,10 @@ use std::{
 use super::{GatewayJournal, Journals, KnownJournals};
 use crate::status::{
     journals::{JournalReport, ReportedCounts},
-    missing::LOCAL_SUFFIX,
     waiting::{MISSING, UNSERVED, step},
 };
 use base::{IngestorUid, LogId};
-use controllers::{Gateway as _, JournalRole, RecentGateway};
+use controllers::{Gateway as _, JournalRole, LOCAL_SUFFIX, RecentGateway};
 use reports::facts::IngestorState;
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.

@@ -14,6 +14,7 @@ use api::{
     ingestor::{DESTINATIONS_IN_STATUS, ForwardStatus, JOURNALS_IN_STATUS, JournalCounts, Waiting},
 };
 use base::{LogId, Millis};
+use controllers::LOCAL_SUFFIX;
 use journal::Tally;
 use reports::facts::IngestorState;
 
@@ -102,6 +103,7 @@ impl CountsByJournal {
             let report = reports.iter().find(|report| report.log == log);
             let listed = stored.waiting.iter().find(|it| it.log == entry.log);
             let outage = report.map_or(Some(uptime), |report| report.outage);
+            entry.replaced |= has_successor(entry, log, reports);
             update_entry(entry, report, listed, outage);
             backlogs.push(GatewayBacklog {
                 log,
@@ -225,6 +227,15 @@ impl CountsByJournal {
 fn report_of<'a>(reports: &'a [JournalReport], log: &str) -> Option<&'a JournalReport> {
     let log = base::parse_journal_id(log)?;
     reports.iter().find(|report| report.log == log)
+}
+
+/// Returns whether a gateway with a store answers with another local journal than that of `entry`. This needs no memory
+/// of the old journal, which a core lacks if it has started since.
+fn has_successor(entry: &JournalCounts, log: LogId, reports: &[JournalReport]) -> bool {
+    let is_successor = |it: &JournalReport| {
+        it.has_store && it.outage.is_none() && it.log != log && *it.gateway == *entry.gateway
+    };
+    entry.gateway.ends_with(LOCAL_SUFFIX) && reports.iter().any(is_successor)
 }
 
 /// Updates a journal's entry. `listed` is what the stored `status.waiting` has of it.

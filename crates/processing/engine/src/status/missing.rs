@@ -9,11 +9,8 @@ use api::{
     ingestor::{FORWARD_MESSAGE, ForwardStatus, Waiting},
 };
 use base::pace::is_pacing_reason;
-use controllers::conditions::ConditionState;
+use controllers::{LOCAL_SUFFIX, conditions::ConditionState};
 use reports::{facts::IngestorState, totals};
-
-/// A gateway with a store appends this to its Pod's name to name its local journal.
-pub(crate) const LOCAL_SUFFIX: &str = "-local";
 
 /// Merges the gateways' facts, each given with the length of its gateway's outage. After [`UNSERVED`], what a gateway
 /// has last said about receivers, Secrets and the spec is outdated.
@@ -81,8 +78,13 @@ pub(super) fn degraded_condition(
             count => format!(", {count} of them as dead letters"),
         };
         if journal.is_some_and(|journal| journal.replaced) {
+            let copies = if gateway.ends_with(LOCAL_SUFFIX) {
+                " (other gateways deliver those that have a second copy, and ordered events don't wait)"
+            } else {
+                ""
+            };
             return Some(format!(
-                "gateway {gateway} has come back with another volume, and its old journal is missing with {events} accepted events{dead_letters}"
+                "gateway {gateway} has come back with another volume, and its old journal is missing with {events} accepted events{dead_letters}{copies}"
             ));
         }
         let hint = hint(gateway, has_store);

@@ -11,12 +11,12 @@ use ::feed::Now;
 use kube::ResourceExt as _;
 
 use super::ordered_queue::{Gateways, OrderedQueue};
-use crate::conditions::parse_time;
+use crate::{LOCAL_SUFFIX, conditions::parse_time};
 use api::{
     Destination, Ingestor, duration,
     ingestor::{Forward, Waiting},
 };
-use base::{DestinationUid, IngestorUid, LogId, Millis, QueueId, pace::Share};
+use base::{DestinationUid, IngestorUid, LogId, Millis, QueueId, pace::Share, planted};
 use reports::pace::{PaceAnswer, Subject};
 
 /// Default of `waitForGateway`. Kubernetes can take 11 minutes to evict a Pod from a dead node and detach its volume.
@@ -213,7 +213,8 @@ fn offer(dealer: &mut Dealer, gateway: LogId, gateways: &Gateways, now: Duration
     dealer.offer(gateway, &awaited, now)
 }
 
-/// Returns the gateways in `status.waiting` that may have events for the Destination of this name.
+/// Returns the gateways in `status.waiting` that may have events for the Destination of this name, without replaced
+/// local journals.
 fn listed_gateways(
     ingestor: &Ingestor,
     destination: &str,
@@ -227,7 +228,10 @@ fn listed_gateways(
                 // A stored status can be newer in `waiting` than in `journals`, which not every release has written.
                 let is_outdated =
                     journal.unfinished().saturating_add(journal.dead_letters) < entry.events;
-                is_outdated || journal.backlog_for(destination) > 0
+                let is_replaced = journal.replaced
+                    && entry.gateway.ends_with(LOCAL_SUFFIX)
+                    && !planted!(ReplacedVolumeIsAwaited);
+                !is_replaced && (is_outdated || journal.backlog_for(destination) > 0)
             })
     };
     let listed = entries.filter(may_have_events).filter_map(|entry| {
@@ -243,8 +247,10 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
+    use crate::mistakes::Mistake;
     use base::{
         pace::{Marks, Usage},
+        testing::simulation::plant,
         time::{Clock as _, SystemClock},
     };
 
@@ -334,6 +340,56 @@ mod tests {
         assert_eq!(state(&mut paced, &own, at(300)), (true, 0, 1));
         paced.update(&ingestors(json!([])), &BTreeSet::new(), at(200).instant);
         assert_eq!(state(&mut paced, &own, at(200)), (true, 0, 0));
+    }
+
+    /// Returns whether ordered events flow after `LOST`, the journal `name`, has gone with events: if the core has just
+    /// seen it, if the core has started since, and if only the status knows of its successor `OWN`.
+    fn flows_after_replacement(name: &str, has_store: bool) -> [bool; 3] {
+        let waiting = json!([{ "gateway": name, "log": LOST.to_string(), "events": 3 }]);
+        let named = |logs: &[LogId]| Gateways {
+            recent: logs.iter().map(|log| (*log, name.to_owned())).collect(),
+            local: has_store.then_some(OWN).into_iter().collect(),
+            ..Gateways::default()
+        };
+        let mut marked = ingestors(waiting.clone());
+        let journals = json!([{
+            "log": LOST.to_string(), "counters": api::ingestor::Counters::default(), "replaced": true,
+            "destinations": [{ "name": "billing", "backlog": 3 }],
+        }]);
+        let status = Arc::make_mut(&mut marked[0]).status.as_mut().unwrap();
+        status.journals = serde_json::from_value(journals).unwrap();
+        [
+            (named(&[OWN, LOST]), ingestors(waiting.clone())),
+            (named(&[OWN]), ingestors(waiting)),
+            (recent(&[OWN]), marked),
+        ]
+        .map(|(gateways, ingestors)| {
+            let (mut paced, at) = paced(json!([]));
+            paced.update(&ingestors, &BTreeSet::new(), at(1).instant);
+            state(&mut paced, &gateways, at(1)).0
+        })
+    }
+
+    #[test]
+    fn a_replaced_journal_holds_order_up_only_without_a_store() {
+        assert_eq!(flows_after_replacement("gw-0-local", true), [true; 3]);
+        assert_eq!(flows_after_replacement("gw-0", false), [false; 3]);
+    }
+
+    #[test]
+    fn finds_the_mistake_of_awaiting_a_replaced_volume() {
+        let flows = plant(&[&Mistake::ReplacedVolumeIsAwaited], || {
+            flows_after_replacement("gw-0-local", true)
+        });
+        assert_eq!(flows, [false; 3]);
+    }
+
+    #[test]
+    fn another_gateways_local_journal_replaces_none() {
+        let waiting = json!([{ "gateway": "gw-1-local", "log": LOST.to_string(), "events": 3 }]);
+        let ((mut paced, at), mut own) = (paced(waiting), recent(&[OWN]));
+        own.local.insert(OWN);
+        assert!(!state(&mut paced, &own, at(1)).0);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use ::feed::Now;
 use base::{
     LogId, Millis,
     pace::{Bounds, Marks},
+    planted,
 };
 
 /// Time after the last change of its lanes for which a queue counts as moving. Most responses take less.
@@ -23,6 +24,19 @@ pub(in crate::destinations) struct Gateways {
     pub(super) recent: BTreeMap<LogId, String>,
     /// Recent ones that forward nothing now. They get no part of a rate, but may have or get earlier ordered events.
     pub(super) quiet: BTreeSet<LogId>,
+    /// Recent ones that haven't left, and are the local journals of gateways with a store.
+    pub(super) local: BTreeSet<LogId>,
+}
+
+impl Gateways {
+    /// Returns whether a gateway with a store has come back with another local journal than `log`. Other gateways
+    /// have the second copies of the old one's events, and those would wait behind it.
+    fn has_replaced(&self, log: LogId, name: &str) -> bool {
+        let has_name = |it: &LogId| self.recent.get(it).is_some_and(|own| own == name);
+        !self.local.contains(&log)
+            && self.local.iter().any(has_name)
+            && !planted!(ReplacedVolumeIsAwaited)
+    }
 }
 
 #[derive(Default)]
@@ -57,6 +71,7 @@ impl OrderedQueue {
                 .entry(*log)
                 .or_insert_with(|| (name.clone(), missing_for));
         }
+        silences.retain(|log, (name, _)| !gateways.has_replaced(*log, name));
         self.heard_at.retain(|log, _| silences.contains_key(log));
         for (log, (_, silence)) in &mut silences {
             if self.arbiter.has_left_empty(*log) {

@@ -292,3 +292,19 @@ fn an_emptied_journal_that_is_left_behind_keeps_its_entry_and_is_not_missed() {
     assert_eq!((counts(&status), status.waiting.len()), ([9, 9, 0, 0], 0));
     assert_eq!(status.journals.len(), 2);
 }
+
+#[test]
+fn a_new_core_sees_that_a_local_journal_is_replaced() {
+    for (name, is_replaced) in [("gw-0-local", true), ("gw-0", false)] {
+        let old = gateway(1, 0, 7).with_store(name);
+        let new = gateway(2, 0, 0).with_store(name);
+        let other = gateway(3, 0, 0).with_store("gw-1-local");
+        let stored = first(std::slice::from_ref(&old));
+        assert!(!after(Duration::ZERO, &stored, &[other]).journals[0].replaced);
+
+        let status = after(Duration::ZERO, &stored, &[new]);
+        assert_eq!(status.journals[0].replaced, is_replaced, "{name}");
+        assert_eq!(status.waiting[0].missing_since.is_some(), is_replaced);
+        assert!(!next(&status, &[old]).journals[0].replaced, "it is back");
+    }
+}
