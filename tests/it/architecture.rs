@@ -165,6 +165,7 @@ const PURE: &[&str] = &[
     "crates/cli/operate/src/status/overview.rs",
     "crates/cli/operate/src/verbs/merged.rs",
     "crates/cli/operate/src/verbs/plan.rs",
+    "crates/cli/operate/src/verbs/plan/twins.rs",
     "crates/cli/page/src/findings/observations.rs",
     "crates/cli/page/src/findings/remediations.rs",
     "crates/cli/page/src/findings/row.rs",

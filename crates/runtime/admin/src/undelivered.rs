@@ -10,6 +10,9 @@ use crate::history::{KeptRequest, Selection};
 /// Number of ids of a [`ChangeRequest`] that a gateway looks at.
 pub const MAX_IDS: usize = 1_000;
 
+/// Begins the message of a dead letter that is cancelled because another with its `webhook-id` was retried.
+pub const TWIN_RETRIED: &str = "its twin was retried";
+
 /// Asks for a namespace's next waiting events, the newest first, or its next dead letters, the oldest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
@@ -63,6 +66,9 @@ pub struct ChangeRequest {
     /// Sends withheld copies without asking `when`.
     #[serde(rename = "ignoreWhen", skip_serializing_if = "std::ops::Not::not")]
     pub ignores_when: bool,
+    /// Cancels dead letters with the remark [`TWIN_RETRIED`].
+    #[serde(rename = "asTwins", skip_serializing_if = "std::ops::Not::not")]
+    pub as_twins: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

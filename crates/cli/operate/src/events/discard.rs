@@ -15,7 +15,7 @@ pub(super) struct Args {
     /// Delete only the dead letters, and keep the events that wait
     #[arg(long)]
     dead_letters_only: bool,
-    /// Count the events and dead letters, and delete nothing
+    /// Count the events and dead letters, and delete nothing. An event with a second copy counts twice
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
     /// Delete them without asking for confirmation

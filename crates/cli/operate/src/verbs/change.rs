@@ -2,29 +2,29 @@
 
 mod args;
 mod copies;
+mod journal;
 mod result;
 mod target;
+mod twins;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use self::args::Args;
 pub use self::args::{CancelArgs, ResendArgs, RetryArgs};
 use super::{
-    find::{Finder, Query, Report, UNDELIVERED},
+    find::{Finder, Query, UNDELIVERED},
     merged::{EventKey, MergedEvents},
     name_of,
-    plan::{Batch, LeftOut, Plan, WITHHELD},
+    plan::{Batch, LeftOut, Plan, WITHHELD, is_id_of},
 };
 use crate::{
     events::one_line,
     history::resend::random_run_name,
-    process::Client,
     session::Levels,
     terminal::{confirms, count_events},
 };
 use admin::{
     history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
-    undelivered::{ChangeRequest, ChangeResult, MAX_IDS},
     wire::LetterName,
 };
 use api::session::Level;
@@ -117,6 +117,10 @@ struct Change<'a> {
     changed: BTreeMap<(Option<String>, String), usize>,
     /// Number of deliveries that gateways have refused to change, by Destination, with the first reason.
     refused: BTreeMap<String, (usize, String)>,
+    /// The ids of the deliveries that a gateway has changed in its journal.
+    done: HashSet<String>,
+    /// The ids under which those have been counted.
+    counted: HashSet<String>,
     warnings: BTreeSet<String>,
     has_failed: bool,
 }
@@ -134,6 +138,8 @@ impl<'a> Change<'a> {
             plan: Plan::default(),
             changed: BTreeMap::new(),
             refused: BTreeMap::new(),
+            done: HashSet::new(),
+            counted: HashSet::new(),
             warnings: BTreeSet::new(),
             has_failed: false,
         }
@@ -177,6 +183,7 @@ impl<'a> Change<'a> {
             .map(|name| finder.require_destination(name))
             .transpose()?;
         self.make_plan(&mut finder, selection, streams).await?;
+        Box::pin(self.find_twins(&mut finder, streams)).await?;
         self.leave_out_unwanted(&mut finder, streams).await?;
         Box::pin(self.leave_out_what_target_has(&mut finder, streams)).await?;
         self.has_failed |= !args.ids.is_empty() && self.plan.count() == 0;
@@ -237,6 +244,11 @@ impl<'a> Change<'a> {
                 .retain(|key, _| !finder.report.left_out.contains(&key.journal));
             if verb == Verb::Retry {
                 events.mark_delivered_repeats();
+            }
+            // The id of one delivery must not choose all Destinations of the event's second copy.
+            let has_id = |it: &KeptRequest| it.deliveries.iter().any(|it| is_id_of(id, it));
+            if events.by_key.values().any(has_id) {
+                events.by_key.retain(|_, event| has_id(event));
             }
             plan.moved_to.extend(events.moved_to);
             for (key, event) in events.by_key.into_iter().rev() {
@@ -407,7 +419,7 @@ impl<'a> Change<'a> {
                 for id in &ids {
                     match self.plan.on_hold.remove(id) {
                         Some(why) => self.count_refused(&batch, why),
-                        None => self.count_changed(&batch, 1),
+                        None => self.count_done(&batch, id),
                     }
                 }
             } else if let Some(ingestor) = &batch.history_of {
@@ -421,7 +433,7 @@ impl<'a> Change<'a> {
                     .await?;
             }
         }
-        Ok(())
+        self.settle_twins(finder, streams).await
     }
 
     fn count_changed(&mut self, batch: &Batch, count: usize) {
@@ -435,45 +447,6 @@ impl<'a> Change<'a> {
     fn count_refused(&mut self, batch: &Batch, why: String) {
         let destination = batch.destination.clone();
         self.refused.entry(destination).or_insert((0, why)).0 += 1;
-    }
-
-    async fn change_in_journal(
-        &mut self,
-        client: &Client,
-        batch: &Batch,
-        mut ids: &[String],
-        report: &mut Report,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
-        let mut left_out = BTreeMap::new();
-        while let Some(first) = ids.chunks(MAX_IDS).next() {
-            let request = ChangeRequest {
-                ids: first.to_vec(),
-                to: self.to.map(str::to_owned),
-                ignores_when: self.ignores_when,
-            };
-            let result = client.change(self.verb.name(), &request).await;
-            let Some(answer) = report.answer((batch.journal, client), result, streams)? else {
-                break;
-            };
-            self.warnings.extend(answer.warnings);
-            ids = ids.get(answer.results.len()..).unwrap_or_default();
-            for result in answer.results {
-                match result {
-                    ChangeResult::Done => self.count_changed(batch, 1),
-                    ChangeResult::Gone => *left_out.entry(LeftOut::Changed).or_default() += 1,
-                    ChangeResult::NotSelected => {
-                        *left_out.entry(LeftOut::NotSelected).or_default() += 1;
-                    }
-                    ChangeResult::Refused(why) => self.count_refused(batch, why),
-                }
-            }
-        }
-        for (why, count) in left_out {
-            *self.plan.left_out.entry(why).or_default() += count;
-            note_left_out(why, count, streams)?;
-        }
-        Ok(())
     }
 }
 

@@ -1,6 +1,6 @@
 //! `zen-fabric describe`, and its kind `event`: one event with its payload, its attempts, and what happens to it next.
 
-use super::{ObjectFlags, find::Finder, last_refusal};
+use super::{ObjectFlags, find::Finder, last_refusal, merged::are_copies};
 use crate::{history::describe::describe, namespace::NamespaceFlags, session::Levels};
 use admin::{audit::ref_of, history::KeptRequest};
 use command::{Environment, Exit, Failure, Streams, output::Format};
@@ -68,18 +68,23 @@ pub async fn run(
     let events = finder
         .look_up(id, why_no_payloads.is_none(), streams)
         .await?;
-    for (index, event) in events.by_key.into_values().enumerate() {
+    let events: Vec<_> = events.by_key.into_values().collect();
+    let heading = |(earlier, event): (&KeptRequest, &KeptRequest)| {
+        if are_copies(earlier, event) {
+            "\nAnother journal has a second copy:\n\n"
+        } else {
+            "\nThe event was accepted again:\n\n"
+        }
+    };
+    let later = events.iter().zip(events.iter().skip(1)).map(heading);
+    let headings: Vec<_> = std::iter::once("").chain(later).collect();
+    for (heading, event) in headings.into_iter().zip(events) {
         match output {
             Format::Json => streams.print_json_line(&WithRef {
                 r#ref: ref_of(&event.event_id),
                 event,
             })?,
-            Format::Text if index == 0 => write!(streams.out, "{}", describe(event))?,
-            Format::Text => write!(
-                streams.out,
-                "\nThe event was accepted again:\n\n{}",
-                describe(event)
-            )?,
+            Format::Text => write!(streams.out, "{heading}{}", describe(event))?,
         }
     }
     if let Some(why) = why_no_payloads {

@@ -13,7 +13,7 @@ use super::{
     ObjectFlags,
     find::{Finder, Query, UNDELIVERED},
     ingestors::{IngestorInfo, list_ingestors},
-    merged::MergedEvents,
+    merged::{MergedEvents, fold_copies},
     parse_name,
     print::{Format, Printer},
 };
@@ -346,7 +346,8 @@ impl<'a> Listing<'a> {
             .map(search)
             .buffered(PARALLEL_NAMESPACES);
         let (mut all, mut told) = (Vec::new(), Vec::new());
-        for (events, warnings) in searches.try_collect::<Vec<_>>().await? {
+        for (mut events, warnings) in searches.try_collect::<Vec<_>>().await? {
+            fold_copies(&mut events);
             all.extend(events);
             // A gateway that doesn't answer fails in each namespace.
             if !told.contains(&warnings) {
@@ -428,7 +429,11 @@ impl EventsArgs {
         let (mut events, outcomes) = (MergedEvents::default(), self.outcomes());
         let mut add = |journal, event| {
             events.add(journal, event);
-            if query.limit.is_some_and(|limit| events.by_key.len() > limit) {
+            // Each event may have a second copy.
+            if query
+                .limit
+                .is_some_and(|limit| events.by_key.len() / 2 > limit)
+            {
                 events.by_key.pop_first();
             }
         };

@@ -19,7 +19,7 @@ use admin::{
 use command::{Failure, Streams};
 
 /// Limit for the ids of one request, which may have 256 KiB.
-const MAX_ID_BYTES: usize = 128 << 10;
+pub(super) const MAX_ID_BYTES: usize = 128 << 10;
 
 impl MergedEvents {
     /// Marks the dead letters as sent whose `webhook-id` another gateway has delivered. This needs the attempts.

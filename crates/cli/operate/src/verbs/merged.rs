@@ -27,6 +27,34 @@ impl EventKey {
     }
 }
 
+/// Returns whether two journals have the same event, as after a second copy.
+pub(super) fn are_copies(one: &KeptRequest, other: &KeptRequest) -> bool {
+    (one.accepted_at, &one.ingestor, &one.event_id, one.bytes)
+        == (
+            other.accepted_at,
+            &other.ingestor,
+            &other.event_id,
+            other.bytes,
+        )
+}
+
+/// Leaves out each event that is a copy of the one before it, unless its deliveries are in other states.
+pub(super) fn fold_copies(events: &mut Vec<KeptRequest>) {
+    let states = |event: &KeptRequest| {
+        let state = |it: &Delivery| {
+            (
+                it.destination.clone(),
+                it.outcome.as_str(),
+                it.reason.clone(),
+            )
+        };
+        let mut states: Vec<_> = event.deliveries.iter().map(state).collect();
+        states.sort();
+        states
+    };
+    events.dedup_by(|one, other| are_copies(one, other) && states(one) == states(other));
+}
+
 /// Events, the oldest first, each with what the history and the journal know of it.
 #[derive(Debug, Default)]
 pub(super) struct MergedEvents {
@@ -91,6 +119,29 @@ impl MergedEvents {
                 }
                 None => known.deliveries.push(delivery),
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_second_copy_is_listed_only_if_its_state_differs() {
+        let event = |(id, outcome): (&str, &str)| {
+            let event = json!({
+                "id": "0000000a/9", "ingestor": "shop/stripe", "gateway": "g", "eventId": id, "bytes": 2,
+                "acceptedAt": "2026-03-01T14:00:00Z", "deliveries": [{ "destination": "d", "outcome": outcome }],
+            });
+            serde_json::from_value(event).unwrap()
+        };
+        for (other, count) in [(("a", "sent"), 1), (("a", "failed"), 2), (("b", "sent"), 2)] {
+            let mut events = vec![event(("a", "sent")), event(other)];
+            fold_copies(&mut events);
+            assert_eq!(events.len(), count, "{other:?}");
         }
     }
 }

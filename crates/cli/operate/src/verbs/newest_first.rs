@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::{
     find::{Finder, Query, UNDELIVERED},
     histories::HistorySearch,
-    merged::MergedEvents,
+    merged::{MergedEvents, fold_copies},
     print::Printer,
 };
 use admin::history::KeptRequest;
@@ -46,14 +46,16 @@ impl Finder {
             for (journal, event) in undelivered.extract_if(.., |(_, it)| is_passed(it)) {
                 unprinted.add(journal, event);
             }
-            let first = events.len();
+            let (first, mut passed) = (events.len(), Vec::new());
             while let Some(newest) = unprinted
                 .by_key
                 .last_entry()
                 .filter(|it| is_passed(it.get()))
             {
-                events.push(newest.remove());
+                passed.push(newest.remove());
             }
+            fold_copies(&mut passed);
+            events.append(&mut passed);
             let end = events.len().min(limit - 1);
             printer.print(events.get(first..end).unwrap_or_default(), streams)?;
             if reached.is_none() || events.len() >= limit {

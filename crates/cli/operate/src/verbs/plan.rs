@@ -1,5 +1,7 @@
 //! Decides which deliveries a `retry`, `resend` or `cancel` changes, and why it leaves the others. It does no I/O.
 
+mod twins;
+
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
@@ -8,10 +10,11 @@ use std::{
 use jiff::Timestamp;
 use serde::Serialize;
 
+use self::twins::Twins;
 use super::{change::Verb, name_of};
 use admin::{
     history::{Delivery, KeptRequest, OBSERVATIONS, Outcome},
-    undelivered::senders_id,
+    undelivered::{TWIN_RETRIED, senders_id},
     wire::LetterName,
 };
 use api::destination::DestinationReason;
@@ -51,6 +54,8 @@ pub(super) enum LeftOut {
     Owed,
     Cancelled,
     NotSelected,
+    SettledTwin,
+    WaitingTwin,
 }
 
 impl LeftOut {
@@ -78,7 +83,13 @@ impl LeftOut {
             Self::NotResendable => {
                 "the Ingestor has no keepFor, or no longer names the Destination"
             }
-            Self::Duplicate => "accepted more than once, and sent only once",
+            Self::Duplicate => "a second copy or a repeat, so its event is sent only once",
+            Self::SettledTwin => {
+                "its twin was retried. Only `zen-fabric retry` with this dead letter's own id sends it again"
+            }
+            Self::WaitingTwin => {
+                "a twin of a dead letter that still waits, and may arrive. `zen-fabric cancel` without --failed stops it"
+            }
             Self::NoDeadLetter => {
                 "failed, but the dead letter is gone, or lacks the request id or header that the filter names. `zen-fabric retry ID` sends such an event, and `zen-fabric resend --failed` all"
             }
@@ -137,6 +148,14 @@ pub(super) struct Plan {
     resent_by: HashMap<(String, String, String, usize), usize>,
     /// The id of the first delivery that is retried, by Destination and `webhook-id`.
     retried: HashMap<(String, String), String>,
+    pub(super) twins: Twins,
+}
+
+/// Returns whether `id` means one delivery, as a `webhook-id` and the id of a dead letter do.
+pub(super) fn is_id_of(id: &str, delivery: &Delivery) -> bool {
+    let of_attempts = delivery.attempts.iter().map(|it| &it.webhook_id);
+    let own = delivery.id.iter().chain(&delivery.webhook_id);
+    own.chain(of_attempts).any(|it| it == id)
 }
 
 impl Plan {
@@ -174,12 +193,7 @@ impl Plan {
         event: &KeptRequest,
         id: Option<&str>,
     ) -> bool {
-        // A webhook-id or a dead letter belongs to one Destination.
-        let is_named = |it: &Delivery| {
-            let of_attempts = it.attempts.iter().map(|attempt| &attempt.webhook_id);
-            let mut ids = it.id.iter().chain(&it.webhook_id).chain(of_attempts);
-            ids.any(|own| Some(own.as_str()) == id)
-        };
+        let is_named = |it: &Delivery| id.is_some_and(|id| is_id_of(id, it));
         let names_one = event.deliveries.iter().any(is_named);
         let is_chosen_by_flag =
             self.subscribed.is_some() || verb == Verb::Resend && !self.only.is_empty();
@@ -197,7 +211,9 @@ impl Plan {
             .filter(|it| !names_one || is_named(it))
         {
             let is_bystander = delivery.outcome == Outcome::Skipped && !means_skipped;
-            if is_bystander || !self.concerns(verb, event, delivery) {
+            // A filter would report it for a week.
+            let is_settled = id.is_none() && is_settled_twin(delivery);
+            if is_bystander || is_settled || !self.concerns(verb, event, delivery) {
                 continue;
             }
             let mut delivery = Cow::Borrowed(delivery);
@@ -211,11 +227,15 @@ impl Plan {
             let refusal =
                 refusal(verb, delivery, id.is_some() || self.only_cancelled).filter(|_| !is_copied);
             let refusal = refusal.or_else(|| self.refuse_cancelled(event, delivery));
+            let is_spare = is_settled_twin(delivery) && delivery.id.as_deref() != id;
+            let refusal =
+                refusal.or_else(|| (is_spare && !is_copied).then_some(LeftOut::SettledTwin));
             let is_sent = verb != Verb::CancelFailed;
             let refusal = refusal.or_else(|| is_sent.then(|| self.claim_webhook_id(delivery))?);
             let refusal = refusal.or_else(|| self.claim_copy(journal, event, delivery));
             if let Some(why) = refusal.or_else(|| self.claim_target(event, delivery)) {
                 *self.left_out.entry(why).or_default() += 1;
+                self.twins.note_left_out(delivery, why);
                 continue;
             }
             is_changed = true;
@@ -226,23 +246,29 @@ impl Plan {
                 journal: moved_to.copied().unwrap_or(journal),
                 history_of: delivery.id.is_none().then(|| event.ingestor.clone()),
             };
-            let ids = self.batches.entry(batch).or_default();
-            let own_id = delivery.id.as_ref().unwrap_or(&event.id);
-            // Two ids on the command line may mean the same event.
-            if id.is_none() || !ids.contains(own_id) {
-                ids.push(own_id.clone());
-                let is_on_hold = delivery.outcome == Outcome::Waiting && delivery.reason.is_some();
-                if verb == Verb::Retry && is_on_hold {
-                    let cause = delivery.message.clone().unwrap_or_default();
-                    self.on_hold.insert(own_id.clone(), cause);
-                }
-                self.states.insert(
-                    (own_id.clone(), delivery.destination.clone()),
-                    state_of(delivery),
-                );
-            }
+            self.choose(verb, batch, event, delivery);
         }
         is_changed
+    }
+
+    fn choose(&mut self, verb: Verb, batch: Batch, event: &KeptRequest, delivery: &Delivery) {
+        let own_id = delivery.id.as_ref().unwrap_or(&event.id);
+        let ids = self.batches.entry(batch.clone()).or_default();
+        // Two ids on the command line may mean the same event.
+        if batch.event.is_some() && ids.contains(own_id) {
+            return;
+        }
+        ids.push(own_id.clone());
+        let is_on_hold = delivery.outcome == Outcome::Waiting && delivery.reason.is_some();
+        if verb == Verb::Retry && is_on_hold {
+            let cause = delivery.message.clone().unwrap_or_default();
+            self.on_hold.insert(own_id.clone(), cause);
+        }
+        self.twins.note_chosen(batch, event, delivery);
+        if self.twins.counted_as(own_id) == own_id {
+            let key = (own_id.clone(), delivery.destination.clone());
+            self.states.insert(key, state_of(delivery));
+        }
     }
 
     /// Takes an event from the list of dead letters. A history doesn't know of every cancellation.
@@ -351,6 +377,12 @@ fn has_reason(delivery: &Delivery, reason: DestinationReason) -> bool {
 
 pub(super) fn is_cancelled(delivery: &Delivery) -> bool {
     has_reason(delivery, DestinationReason::Skipped)
+}
+
+/// Returns whether a dead letter is cancelled only because its twin was retried. The level `events` can't tell.
+pub(super) fn is_settled_twin(delivery: &Delivery) -> bool {
+    let message = delivery.message.as_deref().unwrap_or_default();
+    is_cancelled(delivery) && message.starts_with(TWIN_RETRIED)
 }
 
 fn state_of(delivery: &Delivery) -> &'static str {

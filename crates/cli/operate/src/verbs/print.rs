@@ -4,7 +4,10 @@ use std::collections::HashSet;
 
 use jiff::Timestamp;
 
-use super::{name_of, plan::is_cancelled};
+use super::{
+    name_of,
+    plan::{is_cancelled, is_settled_twin},
+};
 use crate::{events::one_line, terminal::or_dash};
 use admin::{
     history::{Delivery, KeptRequest},
@@ -133,6 +136,7 @@ fn row(
     now: Timestamp,
 ) -> [String; COLUMNS.len()] {
     let state = delivery.map(|it| match &it.reason {
+        Some(_) if is_settled_twin(it) => format!("{} (twin retried)", it.outcome.as_str()),
         Some(_) if is_cancelled(it) => format!("{} (cancelled)", it.outcome.as_str()),
         Some(reason) => format!("{} ({reason})", it.outcome.as_str()),
         None => it.outcome.as_str().to_owned(),

@@ -18,7 +18,7 @@ use crate::{
 use admin::{
     audit::Access,
     queue_requests::QueueAction,
-    undelivered::{ChangeAnswer, ChangeRequest, ChangeResult, MAX_IDS},
+    undelivered::{ChangeAnswer, ChangeRequest, ChangeResult, MAX_IDS, TWIN_RETRIED},
     wire::{LetterName, parse_record_id},
 };
 use api::destination::DestinationReason;
@@ -89,7 +89,7 @@ impl Undelivered<'_> {
     pub async fn cancel(&self, request: &ChangeRequest) -> Result<ChangeAnswer, Refusal> {
         let letters = leading_letters(request);
         if !letters.is_empty() {
-            return Ok(self.cancel_letters(letters).await);
+            return Ok(self.cancel_letters(letters, request.as_twins).await);
         }
         let (records, queues) = (leading_records(request)?, self.filled_queues());
         let mut cancellations = Vec::new();
@@ -199,10 +199,11 @@ impl Undelivered<'_> {
         letters
     }
 
-    async fn cancel_letters(&self, names: Vec<LetterName>) -> ChangeAnswer {
+    async fn cancel_letters(&self, names: Vec<LetterName>, as_twins: bool) -> ChangeAnswer {
         let letters = self.read_and_audit_letters(names, "cancel").await;
         let position_of = |letter: &DeadLetter| letter.id.record.position;
-        let remark = format!("cancelled by {}", self.scope.user);
+        let what = if as_twins { TWIN_RETRIED } else { "cancelled" };
+        let remark = format!("{what} by {}", self.scope.user);
         // The items of one event share an entry.
         let positions: BTreeSet<_> = letters.iter().flatten().map(position_of).collect();
         let queues = &self.history.gateway.queues;

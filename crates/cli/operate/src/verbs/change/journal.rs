@@ -1,0 +1,67 @@
+//! Has a gateway retry or cancel deliveries that are still in its journal.
+
+use std::collections::BTreeMap;
+
+use super::{Change, note_left_out};
+use crate::{
+    process::Client,
+    verbs::{
+        find::Report,
+        plan::{Batch, LeftOut},
+    },
+};
+use admin::undelivered::{ChangeRequest, ChangeResult, MAX_IDS};
+use command::{Failure, Streams};
+
+impl Change<'_> {
+    /// Counts a changed delivery, unless its event's other copy has been counted.
+    pub(super) fn count_done(&mut self, batch: &Batch, id: &str) {
+        self.done.insert(id.to_owned());
+        let counted_as = self.plan.twins.counted_as(id).to_owned();
+        // Events of a history have one id for all Destinations.
+        if self.counted.insert(counted_as) || batch.history_of.is_some() {
+            self.count_changed(batch, 1);
+        }
+    }
+
+    pub(super) async fn change_in_journal(
+        &mut self,
+        client: &Client,
+        batch: &Batch,
+        mut ids: &[String],
+        report: &mut Report,
+        streams: &mut Streams<'_>,
+    ) -> Result<(), Failure> {
+        let mut left_out = BTreeMap::new();
+        while let Some(first) = ids.chunks(MAX_IDS).next() {
+            let request = ChangeRequest {
+                ids: first.to_vec(),
+                to: self.to.map(str::to_owned),
+                ignores_when: self.ignores_when,
+                as_twins: false,
+            };
+            let result = client.change(self.verb.name(), &request).await;
+            let Some(answer) = report.answer((batch.journal, client), result, streams)? else {
+                break;
+            };
+            self.warnings.extend(answer.warnings);
+            ids = ids.get(answer.results.len()..).unwrap_or_default();
+            for (id, result) in first.iter().zip(answer.results) {
+                match result {
+                    ChangeResult::Done => self.count_done(batch, id),
+                    ChangeResult::Gone => *left_out.entry(LeftOut::Changed).or_default() += 1,
+                    ChangeResult::NotSelected => {
+                        self.done.insert(id.clone());
+                        *left_out.entry(LeftOut::NotSelected).or_default() += 1;
+                    }
+                    ChangeResult::Refused(why) => self.count_refused(batch, why),
+                }
+            }
+        }
+        for (why, count) in left_out {
+            *self.plan.left_out.entry(why).or_default() += count;
+            note_left_out(why, count, streams)?;
+        }
+        Ok(())
+    }
+}
