@@ -154,6 +154,7 @@ async fn start(
             journal_port,
             tokens: tokens.clone(),
             sessions: None,
+            ring: None,
         };
         let is_retired = false;
         MountedStore::start(store, neighbours, is_retired, config)

@@ -130,7 +130,7 @@ async fn start(
     let gateway = gateway.among(&config.fleet.region, regions.clone());
     let ingress = Ingress::start(gateway, journals, client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
-    let ring_routes = ring::join(config, Arc::clone(&credentials), &ingress, &base).await?;
+    let ring = ring::join(config, Arc::clone(&credentials), &ingress, &base).await?;
     let choice = store.as_ref().map(|store| &store.choice);
     let served = ingress.serve_journal(config, Arc::clone(&credentials), choice, &base);
     let journal_port = served.await?;
@@ -141,6 +141,7 @@ async fn start(
         journal_port,
         tokens: tokens.clone(),
         sessions: sessions.clone(),
+        ring: ring.clone(),
     };
     let start_stored = |store| MountedStore::start(store, neighbours, is_retired, config);
     let stored = store.map(start_stored).transpose()?;
@@ -162,7 +163,7 @@ async fn start(
     let routes = stored::admin_routes(stored.as_deref(), &ingress, &tokens, config)
         .merge(retire)
         .merge(status_routes)
-        .merge(ring_routes)
+        .merge(ring.map(ring::routes).unwrap_or_default())
         .merge(region_routes);
     base.routes.attach(routes);
     Ok(Running {

@@ -46,7 +46,7 @@ impl Gateway for StatusReporter {
             gateway: self.gateway.url().to_owned(),
             waits: unready_reasons.collect(),
             limit_bytes: self.journal.stats().limit_bytes,
-            store: self.stored.as_ref().map(|stored| stored.journals.status()),
+            store: self.stored.as_ref().map(|stored| stored.status_source()()),
             ..Status::default()
         };
         add_journal(&mut status, &self.journal, self.gateway.local_journal());

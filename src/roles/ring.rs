@@ -11,8 +11,9 @@ use axum::{
 use serde::Deserialize;
 
 use super::{base::ProcessContext, error::Error, ingress::Ingress, listen};
+use admin::second_copies::{Peer, SecondCopies};
 use base::IngestorUid;
-use config::Config;
+use config::{Config, StoreMode};
 use ops::admin_port::loopback;
 use peer::Credentials;
 use region::{
@@ -23,15 +24,15 @@ use region::{
 /// Names the Pod's node. It lacks the settings' prefix, since 0.7.0 refuses an unknown variable with that.
 const NODE_VARIABLE: &str = "NODE_NAME";
 
-/// Joins the ring, and returns the open admin route `/ring`. Without `--ring`, it does neither.
+/// Joins the ring. `None`: the gateway has no `--ring`.
 pub(super) async fn join(
     config: &Config,
     credentials: Arc<Credentials>,
     ingress: &Ingress,
     base: &ProcessContext,
-) -> Result<Router, Error> {
+) -> Result<Option<Arc<Ring>>, Error> {
     let Some(entries) = &config.ring.gateways else {
-        return Ok(Router::new());
+        return Ok(None);
     };
     let address = SocketAddr::new(config.fleet.journal_bind, config.ring.port);
     let (listener, _) = listen(address, "other gateways of the ring", "ring-port").await?;
@@ -55,10 +56,35 @@ pub(super) async fn join(
         dependencies,
         &base.registry,
     )?;
-    Ok(Router::new()
+    Ok(Some(ring))
+}
+
+/// Returns the open admin route `/ring`.
+pub(super) fn routes(ring: Arc<Ring>) -> Router {
+    Router::new()
         .route("/ring", get(list_gateways))
         .layer(middleware::from_fn(loopback::refuse_dns_rebinding))
-        .with_state(ring))
+        .with_state(ring)
+}
+
+/// Says what a gateway with a store would do about second copies now.
+pub(super) fn second_copies(mode: StoreMode, ring: Option<&Ring>) -> SecondCopies {
+    let ring = match (mode, ring) {
+        (StoreMode::Require, _) => return SecondCopies::NotNeeded,
+        (StoreMode::Drain, _) => return SecondCopies::Draining,
+        (StoreMode::Prefer, None) => return SecondCopies::NoRing,
+        (StoreMode::Prefer, Some(ring)) => ring,
+    };
+    let mut entries = ring.view(None).into_iter();
+    let own_node = entries.next().and_then(|own| own.node);
+    let peer = |entry: RingEntry| Peer {
+        is_on_same_node: own_node.is_some() && entry.node == own_node,
+        gateway: entry.gateway,
+        problem: entry.copy_problem,
+    };
+    SecondCopies::Made {
+        peers: entries.map(peer).collect(),
+    }
 }
 
 #[derive(Deserialize)]

@@ -9,16 +9,17 @@ use super::{
     error::{Error, store_failed},
     ingress::{AdminTokens, Ingress, JournalPort},
     journal_routes::JournalRoutes,
-    left_store,
+    left_store, ring,
 };
 use admin::{
-    journals::{JournalRouters, StoreSource},
+    journals::{JournalRouters, StoreSource, StoreStatus},
     sessions::Sessions,
 };
 use config::Config;
 use gateway::{PreparedGateway, journals::JournalChoice};
 use journal::{port::Log as _, wal::Wal};
 use lifecycle::{Mounts, Ports, PreparedStore, ServedJournal, StoreFailure, StoredJournals};
+use region::ring::Ring;
 use remote::server::journals::{Check, StoredJournal};
 use store::HeldJournal;
 
@@ -29,6 +30,7 @@ pub(super) struct Neighbours {
     pub(super) tokens: AdminTokens,
     /// `None`: the gateway has no port for teams.
     pub(super) sessions: Option<Arc<Sessions>>,
+    pub(super) ring: Option<Arc<Ring>>,
 }
 
 struct GatewayPorts {
@@ -68,6 +70,7 @@ impl Ports for GatewayPorts {
             journal_port,
             tokens,
             sessions,
+            ..
         } = &self.neighbours;
         let routes = JournalRoutes::start(journal, &ingress.clock, Some(&ingress.local_routes));
         let source = routes.source(ingress);
@@ -144,9 +147,16 @@ impl MountedStore {
         Ok(Arc::new(Self { journals, ports }))
     }
 
-    fn status_source(&self) -> StoreSource {
+    pub(super) fn status_source(&self) -> StoreSource {
         let journals = Arc::clone(&self.journals);
-        Arc::new(move || journals.status())
+        let (mode, ring) = (
+            self.ports.config.store.mode,
+            self.ports.neighbours.ring.clone(),
+        );
+        Arc::new(move || StoreStatus {
+            second_copies: Some(ring::second_copies(mode, ring.as_deref())),
+            ..journals.status()
+        })
     }
 
     /// Returns the routes below `/journals` of the port for teams.

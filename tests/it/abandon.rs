@@ -102,3 +102,20 @@ async fn gives_up_a_replaced_journal_at_once_but_not_its_successor() {
     let again = cluster.run("abandon gateway-1").await;
     again.complains(1, "it may still come back");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_loss_of_a_local_journal_is_only_an_upper_bound() {
+    let cluster = Cluster::new().await;
+    let long_ago = Some("2026-01-01T00:00:00Z");
+    let waiting = [
+        waits("gateway-1-local", "00000001", 7, long_ago),
+        waits("gateway-2", "00000002", 5, long_ago),
+    ];
+    ingestor(&cluster, "one", json!({ "waiting": waiting })).await;
+    let out = cluster.run("abandon gateway-1-local").await.quiet();
+    assert_contains(&out, "status.lost are only upper bounds");
+    let events = cluster.api::<Event>("team-a").items().await;
+    assert_contains(events[0].note.as_ref().unwrap(), "At most 7 accepted");
+    let out = cluster.run("abandon gateway-2").await.quiet();
+    assert!(!out.contains("upper bound"), "{out}");
+}

@@ -159,6 +159,7 @@ const PURE: &[&str] = &[
     "crates/cli/drill/src/ledger.rs",
     "crates/cli/drill/src/report.rs",
     "crates/cli/operate/src/check/regions.rs",
+    "crates/cli/operate/src/check/second_copies.rs",
     "crates/cli/operate/src/init.rs",
     "crates/cli/operate/src/send/sign.rs",
     "crates/cli/operate/src/senders.rs",

@@ -17,6 +17,7 @@ mod second_copies;
 mod servers;
 pub(crate) mod service;
 mod starts;
+mod twins;
 
 use std::sync::{Arc, Weak};
 

@@ -33,7 +33,8 @@ async fn check_notices_stopped_cores() {
     ];
     eventually("the fleet is healthy", async || {
         let Output { code, out, err } = dev.run(&check, "").await;
-        assert_eq!(err, "");
+        assert_eq!(err.lines().count(), 1, "{err}");
+        assert_contains(&err, "note: each accepted event is on one volume");
         code == 0 && lines.iter().all(|line| out.contains(line))
     })
     .await;

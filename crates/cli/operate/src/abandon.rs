@@ -11,7 +11,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use crate::fleet::list_ingestors;
+use crate::{fleet::list_ingestors, journals::LOCAL_SUFFIX};
 use api::{
     Ingestor,
     ingestor::{self, Missing, Waiting},
@@ -107,10 +107,11 @@ pub async fn run(
             )?;
         }
     }
+    let is_upper_bound = may_have_second_copies(gateway);
     if args.output == Format::Json {
-        streams.print_json(
-            &json!({ "gateway": gateway, "events": total_events, "ingestors": by_ingestor }),
-        )?;
+        streams.print_json(&json!({
+            "gateway": gateway, "events": total_events, "ingestors": by_ingestor, "isUpperBound": is_upper_bound,
+        }))?;
         return Ok(Exit::Success);
     }
     let ingestor_count = by_ingestor.len();
@@ -118,7 +119,18 @@ pub async fn run(
         streams.out,
         "gave up {total_events} accepted events of {ingestor_count} Ingestors that waited in gateway {gateway}"
     )?;
+    if is_upper_bound {
+        writeln!(
+            streams.out,
+            "this number and status.lost are only upper bounds: other gateways deliver the events that have a second copy"
+        )?;
+    }
     Ok(Exit::Success)
+}
+
+/// Only a gateway with a store has a local journal of this name.
+fn may_have_second_copies(journal: &str) -> bool {
+    journal.ends_with(LOCAL_SUFFIX)
 }
 
 /// Returns the Ingestors whose status lists events that wait in gateways.
@@ -244,12 +256,19 @@ async fn publish_event(
         controller: FIELD_MANAGER.to_owned(),
         instance: Some("zen-fabric-abandon".to_owned()),
     };
+    let note = if may_have_second_copies(gateway) {
+        format!(
+            "At most {lost_count} accepted events were lost with the journal {gateway}: other gateways deliver those that have a second copy. Ask the sender to deliver again what your service lacks."
+        )
+    } else {
+        format!(
+            "{lost_count} accepted events were lost with the gateway {gateway}. They have no Observation, or were not forwarded: ask the sender to deliver them again."
+        )
+    };
     let event = Event {
         type_: EventType::Warning,
         reason: "EventsGivenUp".to_owned(),
-        note: Some(format!(
-            "{lost_count} accepted events were lost with the gateway {gateway}. They have no Observation, or were not forwarded: ask the sender to deliver them again."
-        )),
+        note: Some(note),
         action: "Abandon".to_owned(),
         secondary: None,
     };

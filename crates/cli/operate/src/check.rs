@@ -4,6 +4,7 @@
 
 mod api_server;
 mod egress;
+mod exempt;
 mod grants;
 mod history_size;
 mod incoming;
@@ -16,6 +17,7 @@ mod processes;
 mod regions;
 mod release;
 mod repeats;
+mod second_copies;
 mod store;
 mod team;
 mod team_gateways;
@@ -206,6 +208,7 @@ async fn run_checks(
         .into_iter()
         .chain(egress_notes.unwrap_or_default())
         .chain(api_server_notes)
+        .chain(egress::no_policy_note(&fleet_client).await)
         .chain(listing_notes.unwrap_or_default())
     {
         writeln!(streams.err, "note: {note}")?;
@@ -342,7 +345,7 @@ fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
         let (gateway, since, events) = (&missing.gateway, &missing.since, missing.events);
         // Statuses don't say whether there is a store, and a stored journal is named like a gateway without one.
         let advice = if gateway.ends_with(LOCAL_SUFFIX) {
-            "Bring the gateway back with its volume"
+            "That is an upper bound of what is at risk, since other gateways deliver those that have a second copy. Bring the gateway back with its volume"
         } else {
             "If it is in a store, they are safe until a gateway adopts it. Otherwise bring the gateway back"
         };
@@ -461,7 +464,8 @@ mod tests {
         let findings = check_missing_gateways(&missing);
         assert!(findings[0].text.contains("in a store, they are safe"));
         assert!(!findings[0].text.contains("volume"));
-        assert!(findings[1].text.contains("included. Bring the gateway"));
+        assert!(findings[1].text.contains("upper bound"));
+        assert!(findings[1].text.contains("back with its volume"));
     }
 
     #[test]

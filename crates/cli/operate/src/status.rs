@@ -187,9 +187,12 @@ fn print_store(store: &StoreStatus, out: &mut dyn io::Write) -> io::Result<()> {
     }
     writeln!(
         out,
-        "local     {} waiting events and dead letters are only on this gateway's disk",
+        "local     {} waiting events and dead letters are in this gateway's local journal",
         store.local_waiting
     )?;
+    if let Some(copies) = &store.second_copies {
+        writeln!(out, "copies to {}", overview::copies_to(copies))?;
+    }
     for external in &store.external {
         let (name, state, waiting) = (&external.name, &external.state, external.waiting);
         match &external.problem {
@@ -368,7 +371,7 @@ journal   1271 events wait, 2 dead letters, 7 of 8 MiB used
             String::from_utf8(out).unwrap(),
             "\
 store     can't be used: no answer
-local     7 waiting events and dead letters are only on this gateway's disk
+local     7 waiting events and dead letters are in this gateway's local journal
 external  eu is Stopped; its heads count 3 waiting events
 
 JOURNAL  STATE     HOLDER  EPOCH  WAITING  FORMAT

@@ -17,6 +17,8 @@ use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use tower::ServiceExt as _;
 
+use super::second_copies::SecondCopies;
+
 /// Path of the list of stored journals. A gateway without a store answers 404.
 pub const PATH: &str = "/journals";
 
@@ -41,8 +43,11 @@ pub struct StoreStatus {
     pub warnings: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub set_aside: Vec<SetAsideCache>,
-    /// Events and unreplayed dead letters in the gateway's local journal. They are lost with its disk.
+    /// Events and unreplayed dead letters in the gateway's local journal.
     pub local_waiting: u64,
+    /// `None`: the gateway runs 0.7.0, which makes no second copies, or the reader is a team.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub second_copies: Option<SecondCopies>,
     /// Every journal in the store, whoever serves it.
     pub journals: Vec<JournalStatus>,
     /// The stores of other clusters. Each is missing for the first seconds after a start, until its state is known.

@@ -16,6 +16,7 @@ pub mod recovery;
 pub mod regions;
 pub mod retire;
 pub mod search_terms;
+pub mod second_copies;
 pub mod sessions;
 pub mod token;
 pub mod traffic;

@@ -1,4 +1,5 @@
 //! Finds Services that `zen.io/deliver-to` allows, and that no network policy lets gateways reach or that need no entry.
+//! Also finds gateways that have no policy at all.
 //!
 //! The result is a note and no failure, since a network plugin may have policies of its own, or enforce none.
 
@@ -11,6 +12,7 @@ use k8s_openapi::{
         discovery::v1::EndpointSlice,
         networking::v1::{
             IPBlock, NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyPeer, NetworkPolicyPort,
+            NetworkPolicySpec,
         },
     },
     apimachinery::pkg::{apis::meta::v1::LabelSelector, util::intstr::IntOrString},
@@ -103,22 +105,41 @@ pub(super) async fn list<T: DeserializeOwned>(fleet: &FleetClient, path: &str) -
     cluster::list(&fleet.client, path, path, parse).await.ok()
 }
 
-/// Returns the rules of all policies that limit where the Pods of `role` connect. `None`: there is no such policy.
-pub(super) async fn egress_rules(
-    fleet: &FleetClient,
-    role: &str,
-) -> Option<Vec<NetworkPolicyEgressRule>> {
+/// Returns the policies that select the Pods of `role`. `None`: there is no such Pod, as under `dev`, or the user may
+/// not read enough.
+async fn policies_of(fleet: &FleetClient, role: &str) -> Option<Vec<NetworkPolicySpec>> {
     let labels_of =
         |pod: &Value| serde_json::from_value(pod.pointer("/metadata/labels")?.clone()).ok();
     let labels: Labels = admin_pods::list(fleet, role, labels_of).await.ok()?.pop()?;
     let namespace = fleet.namespace();
     let path = format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies");
     let policies: Vec<NetworkPolicy> = list(fleet, &path).await?;
-    let limiting = policies.into_iter().filter_map(|policy| {
-        let spec = policy.spec?;
+    let applies = |spec: &NetworkPolicySpec| {
+        let selector = spec.pod_selector.as_ref();
+        selector.is_none_or(|it| selects(it, &labels))
+    };
+    let specs = policies.into_iter().filter_map(|policy| policy.spec);
+    Some(specs.filter(applies).collect())
+}
+
+pub(super) async fn no_policy_note(fleet: &FleetClient) -> Option<String> {
+    policies_of(fleet, "gateway").await?.is_empty().then(|| {
+        format!(
+            "no NetworkPolicy of namespace {} selects the gateways, so any Pod can reach all their ports, and they can connect anywhere. Name the API server's addresses in networkPolicy.apiServer of the chart, which turns its policies on unless networkPolicy.enabled is false",
+            fleet.namespace()
+        )
+    })
+}
+
+/// Returns the rules of all policies that limit where the Pods of `role` connect. `None`: there is no such policy.
+pub(super) async fn egress_rules(
+    fleet: &FleetClient,
+    role: &str,
+) -> Option<Vec<NetworkPolicyEgressRule>> {
+    let policies = policies_of(fleet, role).await?.into_iter();
+    let limiting = policies.filter_map(|spec| {
         let has_egress = spec.policy_types?.iter().any(|kind| kind == "Egress");
-        let applies = spec.pod_selector.is_none_or(|it| selects(&it, &labels));
-        (has_egress && applies).then(|| spec.egress.unwrap_or_default())
+        has_egress.then(|| spec.egress.unwrap_or_default())
     });
     limiting.reduce(|all, more| [all, more].concat())
 }
@@ -230,6 +251,32 @@ mod tests {
         assert!(is_service_of("shop", "bot.Shop.svc.cluster.local"));
         for host in ["bot.bank.svc", "bot.shop", "pod.bot.shop.svc"] {
             assert!(!is_service_of("shop", host), "{host}");
+        }
+    }
+
+    #[tokio::test]
+    async fn gateways_without_a_policy_are_noted_only_if_that_is_known() {
+        let policy = |role: &str| json!({ "metadata": {}, "spec": { "podSelector": { "matchLabels": { "role": role } } } });
+        let gateways = json!([{ "metadata": { "labels": { "role": "gateway" } } }]);
+        for (pods, code, policies, is_noted) in [
+            (gateways.clone(), 200, json!([]), true),
+            (gateways.clone(), 200, json!([policy("core")]), true),
+            (gateways.clone(), 200, json!([policy("gateway")]), false),
+            (gateways, 403, json!([]), false),
+            (json!([]), 200, json!([]), false),
+        ] {
+            let context = format!("{pods} {code} {policies}");
+            let fleet = FleetClient::simulated(move |_, path| {
+                let is_pods = path.ends_with("/pods");
+                let (code, items) = if is_pods {
+                    (200, &pods)
+                } else {
+                    (code, &policies)
+                };
+                std::future::ready(Ok((code, json!({ "items": items }).to_string())))
+            });
+            let note = no_policy_note(&fleet).await;
+            assert_eq!(note.is_some(), is_noted, "{context}");
         }
     }
 }

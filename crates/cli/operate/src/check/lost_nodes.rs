@@ -93,7 +93,7 @@ async fn describe_loss(fleet: &FleetClient, pod: &Value) -> String {
             LOCAL_SUFFIX,
         ),
         (Some(_), _) => (
-            "That loses the waiting events, dead letters and history that it accepted while it didn't use the store",
+            "That loses the waiting events, dead letters and history that it accepted while it didn't use the store, unless another gateway has a second copy",
             LOCAL_SUFFIX,
         ),
         (None, _) => (
@@ -112,7 +112,7 @@ async fn describe_loss(fleet: &FleetClient, pod: &Value) -> String {
         Ok(counts) => {
             let events: i64 = counts.iter().sum();
             format!(
-                "{loss}. At its last report, {events} events waited only on that volume, and more may have come since"
+                "{loss}. At its last report, {events} events waited on that volume, and more may have come since"
             )
         }
         Err(failure) => {

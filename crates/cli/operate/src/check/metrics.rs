@@ -32,6 +32,12 @@ pub(super) fn has_store(answer: &Result<Bytes, String>) -> bool {
     text.is_ok_and(|text| metric_value(&text, "store_available").is_some())
 }
 
+/// Returns whether these are the metrics of a gateway.
+pub(super) fn has_journal(answer: &Result<Bytes, String>) -> bool {
+    let text = answer.as_deref().map(String::from_utf8_lossy);
+    text.is_ok_and(|text| metric_value(&text, "journal_available").is_some())
+}
+
 /// Returns the values of a metric for the stored journals, which have it with a label.
 fn of_stored<'a>(text: &'a str, name: &'a str) -> impl Iterator<Item = f64> + 'a {
     text.lines().filter_map(move |line| {

@@ -1,11 +1,13 @@
 //! Asks each gateway and core for its metrics and its journals, and has them judged.
 
+use bytes::Bytes;
 use futures::future::join_all;
 
 use super::{
-    Args, Finding, metrics,
+    Args, Finding, exempt, metrics,
     orphaned_letters::OrphanedLetters,
     regions::{self, OtherRegions},
+    second_copies::CopyingGateways,
     store,
 };
 use crate::{admin_pods, fleet::FleetClient, http as client, journals::Asked};
@@ -28,11 +30,14 @@ pub(super) async fn check(
 ) -> Result<Vec<Finding>, Failure> {
     let http = client::Client::for_admin_ports()?;
     let (mut findings, mut journal_lists) = (Vec::new(), Vec::new());
+    let mut copying = CopyingGateways::default();
     for url in &args.metrics_url {
         let answer = admin_pods::get(&http, url, METRICS_PATH).await;
         if metrics::has_store(&answer) {
             let list = admin_pods::get(&http, url, journals::PATH).await;
             journal_lists.push((url.as_str(), list));
+        } else if metrics::has_journal(&answer) {
+            copying.add_without_store(url);
         }
         let text = answer.as_deref().unwrap_or_default();
         orphans.add(text);
@@ -46,8 +51,9 @@ pub(super) async fn check(
         findings.extend(metrics::check(url, answer, args.certificates));
     }
     if !args.metrics_url.is_empty() {
+        let of_copies = check_copies(copying, &journal_lists, fleet_client).await;
         let of_store = store::check(journal_lists, Asked::Some, &[]);
-        return add_store_findings(findings, of_store, streams);
+        return add_findings(findings, [of_store, of_copies], streams);
     }
     let runs_in_cluster = args.cluster.access(environment) == Some(ClusterAccess::Pod);
     // The Pods are found by the chart's labels, so a fleet that was installed without the chart has none.
@@ -79,6 +85,8 @@ pub(super) async fn check(
     for (pod, answer) in pods.iter().zip(answers) {
         if metrics::has_store(&answer) {
             journal_lists.push((pod.name.as_str(), get(pod, journals::PATH).await));
+        } else if metrics::has_journal(&answer) {
+            copying.add_without_store(&pod.name);
         }
         let text = answer.as_deref().unwrap_or_default();
         orphans.add(text);
@@ -92,8 +100,25 @@ pub(super) async fn check(
         findings.extend(metrics::check(&pod.name, answer, args.certificates));
     }
     let autoscaled = list_autoscaled(fleet_client).await;
+    let of_copies = check_copies(copying, &journal_lists, fleet_client).await;
     let of_store = store::check(journal_lists, Asked::All, &autoscaled);
-    add_store_findings(findings, of_store, streams)
+    add_findings(findings, [of_store, of_copies], streams)
+}
+
+/// Returns findings and notes on second copies. `gateways` has those without a store.
+async fn check_copies(
+    mut gateways: CopyingGateways,
+    journal_lists: &[(&str, Result<Bytes, String>)],
+    fleet: &FleetClient,
+) -> (Vec<Finding>, Vec<String>) {
+    for (name, list) in journal_lists {
+        gateways.add(name, list.as_deref().unwrap_or_default());
+    }
+    let (findings, mut notes) = gateways.judge();
+    if gateways.has_gate() {
+        notes.extend(Box::pin(exempt::notes(&fleet.client)).await);
+    }
+    (findings, notes)
 }
 
 /// Without the permission, the list is empty, and `check` names local events only in a note.
@@ -106,14 +131,16 @@ async fn list_autoscaled(fleet: &FleetClient) -> Vec<store::Autoscaled> {
     listed.await.unwrap_or_default()
 }
 
-fn add_store_findings(
+fn add_findings(
     mut findings: Vec<Finding>,
-    (of_store, notes): (Vec<Finding>, Vec<String>),
+    parts: [(Vec<Finding>, Vec<String>); 2],
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Finding>, Failure> {
-    for note in notes {
-        writeln!(streams.err, "note: {note}")?;
+    for (more, notes) in parts {
+        for note in notes {
+            writeln!(streams.err, "note: {note}")?;
+        }
+        findings.extend(more);
     }
-    findings.extend(of_store);
     Ok(findings)
 }

@@ -57,7 +57,7 @@ pub(super) fn check(
         notes.extend(warnings.map(|it| format!("gateway {gateway}: {it}")));
         if let Ok(count @ 1..) = list.as_ref().map(|it| it.local_waiting) {
             let text = format!(
-                "gateway {gateway} has {count} waiting events and dead letters only on its volume"
+                "gateway {gateway} has {count} waiting events and dead letters in its local journal"
             );
             if autoscaled.iter().any(|it| it.may_remove(gateway)) {
                 findings.push(Finding::failed(format!("{text}, and an autoscaler may remove it. Follow the runbook ZenFabricLocalEventsAtRisk")));

@@ -9,7 +9,7 @@ use crate::{
     journals::{Asked, LOCAL_SUFFIX, Lists},
     terminal::{or_dash, table},
 };
-use admin::{gateway::Status, journals::StoreStatus};
+use admin::{gateway::Status, journals::StoreStatus, second_copies::SecondCopies};
 use api::ingestor::Waiting;
 use resources::health::ObjectProblem;
 
@@ -82,7 +82,11 @@ impl GatewayAnswer {
             || served.any(|it| it.name == journal)
     }
 
-    fn row(&self) -> [String; 5] {
+    fn copies(&self) -> Option<&SecondCopies> {
+        self.store()?.second_copies.as_ref()
+    }
+
+    fn row(&self) -> [String; 6] {
         let status = self.status.as_ref();
         let (state, remark) = match status {
             None => ("NoAnswer", self.error.clone().unwrap_or_default()),
@@ -94,8 +98,22 @@ impl GatewayAnswer {
             state.to_owned(),
             or_dash(self.count()),
             or_dash(status.map(|it| it.letters)),
+            or_dash(self.copies().map(copies_to)),
             remark,
         ]
+    }
+}
+
+/// Says which gateways would take second copies.
+pub(super) fn copies_to(copies: &SecondCopies) -> String {
+    let takers: Vec<_> = copies.takers().map(|it| it.gateway.as_str()).collect();
+    match (copies, takers.as_slice()) {
+        (SecondCopies::NotNeeded, _) => "not needed".to_owned(),
+        (SecondCopies::Draining, _) => "none (drain)".to_owned(),
+        (SecondCopies::NoRing, _) => "none (no ring)".to_owned(),
+        (SecondCopies::Made { .. }, []) => "none".to_owned(),
+        (SecondCopies::Made { .. }, [only]) => (*only).to_owned(),
+        (SecondCopies::Made { .. }, _) => format!("{} gateways", takers.len()),
     }
 }
 
@@ -179,7 +197,7 @@ impl Overview {
         let lists = Lists(stores.iter().copied().cloned().map(Some).collect());
         parts.extend(lists.unserved(Asked::Some));
         if let count @ 1.. = stores.iter().map(|it| it.local_waiting).sum::<u64>() {
-            parts.push(format!("{count} events are only on the gateways' volumes"));
+            parts.push(format!("{count} events are in local journals"));
         }
         parts.join("; ")
     }
@@ -215,7 +233,14 @@ impl fmt::Display for Overview {
             writeln!(f, "problem   and {count} more: `zen-fabric check`")?;
         }
         if !gateways.is_empty() {
-            let head = ["GATEWAY", "STATE", "WAITING", "DEAD LETTERS", ""];
+            let head = [
+                "GATEWAY",
+                "STATE",
+                "WAITING",
+                "DEAD LETTERS",
+                "COPIES TO",
+                "",
+            ];
             write!(
                 f,
                 "\n{}",
@@ -263,11 +288,11 @@ zen_fabric_forward_backlog{journal="gw-0"} 20
             Overview::new(Ok(vec![gateway(store)]), Ok(Vec::new())).to_string(),
             "\
 gateways  1 of 1 are ready
-store     can't be used by 1 of 1 gateways; connection refused; 7 events are only on the gateways' volumes
+store     can't be used by 1 of 1 gateways; connection refused; 7 events are in local journals
 waiting   30 events
 
-GATEWAY  STATE  WAITING  DEAD LETTERS
-gw-0     Ready  30       0
+GATEWAY  STATE  WAITING  DEAD LETTERS  COPIES TO
+gw-0     Ready  30       0             -
 "
         );
     }
@@ -288,5 +313,22 @@ gw-0     Ready  30       0
         };
         // The gateway counts 30, the store has 10 in gw-2, and only the status knows of gw-1-local.
         assert_eq!(count_waiting(&[gateway(store)], &[ingestor]), 44);
+    }
+
+    #[test]
+    fn only_peers_that_would_take_a_copy_are_shown() {
+        let peer = |name: &str, problem: Option<&str>| json!({ "gateway": name, "isOnSameNode": false, "problem": problem });
+        for (peers, expected) in [
+            (vec![peer("gw-1", Some("retired"))], "none"),
+            (
+                vec![peer("gw-1", Some("retired")), peer("gw-2", None)],
+                "gw-2",
+            ),
+            (vec![peer("gw-1", None), peer("gw-2", None)], "2 gateways"),
+        ] {
+            let copies = json!({ "state": "Made", "peers": peers });
+            let store = json!({ "available": true, "localWaiting": 0, "journals": [], "secondCopies": copies });
+            assert_eq!(gateway(store).row()[4], expected);
+        }
     }
 }

@@ -78,6 +78,7 @@ fn for_teams(mut status: StoreStatus) -> StoreStatus {
     (status.warnings, status.set_aside) = (Vec::new(), Vec::new());
     status.external.clear();
     status.keys.clear();
+    status.second_copies = None;
     for journal in &mut status.journals {
         (journal.waiting, journal.problem) = (0, None);
     }

@@ -47,10 +47,17 @@ const drawCore = (core, fleet) => {
 };
 
 /** @param {Fleet} fleet */
-const drawVerdict = ({ buckets, cores }) => {
+const drawVerdict = ({ buckets, cores, store }) => {
   const free = buckets - sum(cores.map(core => core.owned.length));
   const about = remark(`Each core works on the Ingestors of its buckets. This is what ${gatewayName()} sees.`);
   if (free) return notice({ title: `${count(free, 'bucket')} without an owner` }, about);
+  const copies = store?.secondCopies;
+  if (copies?.state === 'Made' && copies.peers.every(peer => peer.problem)) {
+    return notice(
+      { colour: copies.peers.length ? 'red' : 'amber', title: `No gateway would take second copies of ${gatewayName()}` },
+      remark('Without the store, its undelivered events get 503. ', code('zen-fabric check'), ' says why.'),
+    );
+  }
   const title = cores.length ? 'Every bucket has an owner' : 'This process does all the work';
   return notice({ symbol: 'ok', colour: 'green', title }, about);
 };
@@ -84,7 +91,7 @@ const drawJournal = journal => {
 
 /** @param {Store} store */
 const drawStore = ({ journals, localWaiting, problem, warnings = [], setAside = [], external = [] }) => {
-  const local = `The local journal of this gateway, which is only on its disk, has ${count(localWaiting, 'undelivered event')}.`;
+  const local = `The local journal of this gateway has ${count(localWaiting, 'undelivered event')}.`;
   const head = listHead(['State', 'Stored journal', 'Gateway'], 'wide');
   const notes = [
     ...(problem ? [`Problem: ${problem}`] : []),

@@ -317,6 +317,9 @@ export interface Store {
   setAside?: { name: string; bytes: number; reason: string }[];
   external?: { name: string; state: 'Unusable' | 'Live' | 'Empty' | 'Stopped'; waiting: number; problem?: string }[];
   localWaiting: number;
+  secondCopies?:
+    | { state: 'Made'; peers: { gateway: string; isOnSameNode: boolean; problem?: string }[] }
+    | { state: 'NotNeeded' | 'Draining' | 'NoRing' };
   journals: StoredJournal[];
 }
 
