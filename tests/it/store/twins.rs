@@ -60,9 +60,8 @@ async fn mend_store(fleet: &Fleet) {
     for gateway in &fleet.gateways {
         gateway.link.mend();
     }
-    for gateway in &fleet.gateways {
-        gateway.until_available().await;
-    }
+    fleet.until_seen_at_home(0, 1).await;
+    fleet.until_seen_at_home(1, 0).await;
     eventually("all journals answer", async || {
         run(fleet, "get events").await.code == 0
     })
