@@ -5,4 +5,5 @@ base::declare_mistakes! {
     AsksItself,
     SameNodeComesFirst,
     KeepsLateCopy,
+    GivesUpBeforeCopyIsLate,
 }

@@ -79,6 +79,9 @@ impl Ring {
                 break;
             }
         }
+        // The event may still be acknowledged, by its delivery or by its sender's repeat.
+        let must_wait = keeps_order && !planted!(GivesUpBeforeCopyIsLate);
+        self.wait_until(in_doubt_until.filter(|_| must_wait)).await;
         if reasons.is_empty() {
             reasons = self.copy_problems();
         }
