@@ -220,8 +220,8 @@ impl Ingress {
         let draining = self.gateway.draining();
         let is_accepting: Check =
             Arc::new(move || choice.accepts_locally() && !draining.is_cancelled());
-        let (accepts, journal) = (Arc::clone(&is_accepting), Arc::clone(&self.local.wal));
-        let is_idle = Arc::new(move || !accepts() && journal.stats().backlog == 0);
+        let gateway = self.gateway.clone();
+        let is_idle = Arc::new(move || gateway.is_local_journal_idle());
         Journals::new(served, log, is_idle, &self.tasks).with_store(is_accepting)
     }
 

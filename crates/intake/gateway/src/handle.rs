@@ -82,6 +82,13 @@ impl Handle {
         &self.local
     }
 
+    /// Returns whether no event waits in the local journal, and none is about to. Cores then don't wait for it.
+    #[must_use]
+    pub fn is_local_journal_idle(&self) -> bool {
+        let intake = &self.shared.intake;
+        !intake.expects_local_events() && intake.local.log.stats().backlog == 0
+    }
+
     #[must_use]
     pub const fn address(&self) -> SocketAddr {
         self.address

@@ -18,7 +18,7 @@ mod forwarded;
 pub(crate) mod gate;
 mod head;
 pub(crate) mod inlet;
-mod keeper;
+pub(crate) mod keeper;
 pub(crate) mod owner;
 mod preview;
 pub(crate) mod region;
@@ -64,6 +64,7 @@ pub(crate) struct Intake {
     /// Set with `--ring`.
     pub(crate) ring: OnceLock<ring::JoinedRing>,
     pub(crate) promises: gate::Promises,
+    pub(crate) copy_notice: keeper::CopyNotice,
     /// The Destinations that the queues have read, and the client for those that have changed.
     pub(crate) forward_objects: Arc<ObjectCache>,
     pub(crate) client: kube::Client,

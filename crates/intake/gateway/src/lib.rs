@@ -245,6 +245,7 @@ impl PreparedGateway {
             manifests: manifests::Manifests::default(),
             ring: OnceLock::new(),
             promises: intake::gate::Promises::default(),
+            copy_notice: intake::keeper::CopyNotice::default(),
             forward_objects: Arc::default(),
             client: process.client.clone(),
             placement: OnceLock::new(),

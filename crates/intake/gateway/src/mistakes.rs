@@ -17,5 +17,8 @@ base::declare_mistakes! {
     KeepsWithOtherOutputs,
     AnswersWhileCopying,
     CopyGetsKeepersTime,
+    CopyIgnoresFastClock,
+    CopyIgnoresSlowClock,
+    IdleJournalTakesCopy,
     RefusalDiscardsEvent,
 }

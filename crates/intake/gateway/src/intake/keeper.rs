@@ -1,13 +1,17 @@
 //! Stores the second copies of other gateways' events, as it would a sender's retry (ADR 0100).
 
+mod waits;
+
 use std::sync::Arc;
 
 use futures::FutureExt as _;
 
+pub(crate) use self::waits::CopyNotice;
+use self::waits::{Waits, wait};
 use super::{
     deliver::VerifiedRequest,
     owner::{OTHER_MANIFEST, RingOwner},
-    store::{Submission, open_spec},
+    store::{Submission, may_be_ordered, open_spec},
 };
 use crate::metrics::LocalReason;
 use base::planted;
@@ -51,15 +55,23 @@ impl RingOwner {
         });
         // The body needs no reservation of memory, because the ring's server holds its own.
         copy.event.body = body.await?;
+        let waits = if may_be_ordered(&intake.local, &spec) {
+            intake.prepare_for_ordered_copy(copy.event.accepted_at)
+        } else {
+            Waits::default()
+        };
         let storing = async move {
             let _writes = (ring_write, open_write);
+            wait(waits.before_write).await;
             let submission = Submission {
                 route: &route,
                 spec: &spec,
                 verified: &VerifiedRequest::of_second_copy(&copy),
                 began_at: intake.clock.instant(),
             };
-            match intake.store_locally_in_order(submission).await {
+            let result = intake.store_locally_in_order(submission).await;
+            wait(waits.before_answer).await;
+            match result {
                 Ok(stored) if stored.delivered.is_repeat => Ok(()),
                 Ok(_) => {
                     intake.metrics.count_local_event(LocalReason::SecondCopy);

@@ -311,13 +311,13 @@ pub(super) fn could_overtake(
     given_up_after: Duration,
 ) -> bool {
     let stalled_before = it.verified.event.accepted_at.minus(given_up_after);
-    if !journal
-        .open_writes
-        .has_any_before(&it.route.ingestor, stalled_before)
-    {
-        return false;
-    }
-    it.spec.forward_queues.iter().any(|queue| {
+    (journal.open_writes).has_any_before(&it.route.ingestor, stalled_before)
+        && may_be_ordered(journal, it.spec)
+}
+
+/// A shared event counts, since a subscriber may be ordered.
+pub(super) fn may_be_ordered(journal: &OpenJournal, spec: &Spec) -> bool {
+    spec.forward_queues.iter().any(|queue| {
         journal.statuses.entry_policy(&queue.id).order == EntryOrder::Ordered
             || journal.fan_out.is_shared(&queue.id) == Some(true)
     })
