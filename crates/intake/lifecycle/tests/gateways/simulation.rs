@@ -13,6 +13,7 @@
 //! | `episodes`, `ring_faults` | faults and load, each with the rules that must hold meanwhile |
 //! | `steps`, `commands` | what people do, between further faults |
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
+//! | `second_copies`, `ring_copies` | scenes in which the store is away and a volume is lost, and the way of a second copy |
 //! | `absence` | a gateway that stays away for long |
 //! | `ring_compression` | bodies that one gateway compresses for the journal of another |
 //! | `fallbacks` | the reasons for which an event stays at the gateway that has received it |
@@ -44,8 +45,10 @@ mod pod;
 mod repeatable;
 mod repeats;
 mod ring_compression;
+mod ring_copies;
 mod ring_faults;
 mod rotation;
+mod second_copies;
 mod shards;
 mod slow_store;
 mod steps;
@@ -55,6 +58,7 @@ mod volume;
 use std::{
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     ops::Range,
+    sync::Arc,
     time::Duration,
 };
 
@@ -98,19 +102,31 @@ fn flags(seed: u64, episodes: &[Episode]) -> Config {
     config
 }
 
+fn simulate(seed: u64, episodes: &[Episode], steps: &[Step], mistakes: Mistakes) -> Outcome {
+    let outcome = run_history(seed, flags(seed, episodes), mistakes, async |fleet| {
+        for episode in episodes {
+            let verdict = Box::pin(episode.play(fleet)).await;
+            verdict.map_err(|rule| format!("{rule}, in {episode:?}"))?;
+        }
+        steps::play(fleet, steps).await
+    });
+    outcome.map_err(|rule| format!("{rule}. It has played {episodes:?}, {steps:?}"))
+}
+
 /// The outcome ends with a digest of the ledger, which has the time of each response and arrival, and of the names of
 /// the store's objects, which are random.
-fn simulate(seed: u64, episodes: &[Episode], steps: &[Step], mistakes: Mistakes) -> Outcome {
+fn run_history(
+    seed: u64,
+    config: Config,
+    mistakes: Mistakes,
+    play: impl AsyncFnOnce(&Arc<Fleet>) -> Verdict,
+) -> Outcome {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build().unwrap();
     let history = async {
         repeatable::start_log();
-        let fleet = Fleet::start(seed, flags(seed, episodes)).await?;
-        for episode in episodes {
-            let verdict = Box::pin(episode.play(&fleet)).await;
-            verdict.map_err(|rule| format!("{rule}, in {episode:?}"))?;
-        }
-        steps::play(&fleet, steps).await?;
+        let fleet = Fleet::start(seed, config).await?;
+        play(&fleet).await?;
         let objects = fleet.world().store.decrypted(pod::STORE_KEY).await?;
         let names: Vec<_> = objects.into_iter().map(|(name, _)| name).collect();
         let ledger = fleet.ledger.lock();
@@ -124,7 +140,7 @@ fn simulate(seed: u64, episodes: &[Episode], steps: &[Step], mistakes: Mistakes)
     with_mistakes(mistakes, || {
         let outcome: Outcome = runtime.block_on(history);
         drop(runtime);
-        outcome.map_err(|rule| format!("{rule}. It has played {episodes:?}, {steps:?}"))
+        outcome
     })
 }
 
@@ -136,7 +152,7 @@ fn random_history(seed: u64) -> Outcome {
         [(); STEPS_PER_HISTORY].map(|()| Step::OF_WEBHOOKS[random.index(Step::OF_WEBHOOKS.len())]);
     // Most steps can only harm events that wait or have failed, and some only those in a local journal.
     steps[0] = [Step::ServicesFail, Step::ServicesReject, steps[0]][random.index(3)];
-    steps[1] = [Step::Outage, steps[1]][random.index(2)];
+    steps[1] = [Step::Outage, Step::LoseVolume, steps[1], steps[1]][random.index(4)];
     simulate(seed, &episodes, &steps, &[])
 }
 
@@ -150,6 +166,7 @@ fn shared_history(seed: u64) -> Outcome {
         ServicesFail,
         Retry,
         Outage,
+        LoseVolume,
         PowerCut,
         Restart,
         ScaleUp,

@@ -29,6 +29,16 @@ pub(super) const ORDERS: &str = "orders";
 pub(super) const UNKEPT: &str = "unkept";
 pub(super) const BOT: &str = "bot";
 
+/// Those of the scenes: one for [`SERVICE`] and [`AUDIT`], one for [`ONCE`], and one for the largest bodies.
+pub(super) const PAIR: &str = "pair";
+pub(super) const COMMAND: &str = "command";
+pub(super) const BULK: &str = "bulk";
+pub(super) const LARGEST_BODY: usize = 25 << 20;
+
+/// The bank's other Destinations. The `retryOn` of the second forbids repeats.
+pub(super) const AUDIT: &str = "audit";
+pub(super) const ONCE: &str = "once";
+
 /// The bank's publisher and its Destination, and their subscribers. The second is ordered, and is pruned at times.
 pub(super) const SHARED: &str = "shared";
 pub(super) const STEADY: &str = "steady";
@@ -98,6 +108,13 @@ impl Cluster {
             cluster.create(key("destinations", team, SERVICE), destination);
             cluster.create_ingestor(team, HOOK);
         }
+        for (name, retry_on) in [(AUDIT, "AnyFailure"), (ONCE, "ConnectFailure")] {
+            let url = format!("https://{name}.test/{BANK}");
+            let spec = json!({ "http": { "url": url, "retryOn": retry_on } });
+            let destination =
+                json!({ "apiVersion": "zen.watcher.io/v1", "kind": "Destination", "spec": spec });
+            cluster.create(key("destinations", BANK, name), destination);
+        }
         cluster.create_ingestor(BANK, ORDERS);
         cluster.create_ingestor(BANK, UNKEPT);
         cluster
@@ -113,6 +130,10 @@ impl Cluster {
             entry["ordered"] = true.into();
             entry["key"] = "headers['customer']".into();
             entry["when"] = VALID_WHEN.into();
+        } else if name == COMMAND {
+            entry["name"] = ONCE.into();
+        } else if name == BULK {
+            webhook["maxBodyBytes"] = LARGEST_BODY.into();
         } else if name == BOT {
             webhook["response"] = json!({ "after": SERVICE, "timeout": "1s" });
             webhook["reply"] =
@@ -164,7 +185,22 @@ impl Cluster {
         );
     }
 
-    fn change(&self, key: Key, field: &str, value: &str) {
+    pub(super) fn set_destinations(&self, ingestor: &str, names: &[&str]) {
+        let entries = Vec::from_iter(names.iter().map(|it| json!({ "name": it })));
+        let key = key("ingestors", BANK, ingestor);
+        self.change(key, "/spec/output/destinations", entries);
+    }
+
+    /// Returns whether the events of one of the bank's Ingestors must run only once.
+    pub(super) fn takes_commands(&self, ingestor: &str) -> bool {
+        let last = if ingestor == SHARED { STEADY } else { ingestor };
+        let objects = self.objects.lock();
+        let object = objects.get(&key("ingestors", BANK, last));
+        let destination = object.and_then(|it| it.pointer("/spec/output/destinations/0/name"));
+        ingestor == BOT || destination.is_some_and(|it| it == ONCE)
+    }
+
+    fn change(&self, key: Key, field: &str, value: impl Into<Value>) {
         let mut objects = self.objects.lock();
         let object = objects.get_mut(&key).unwrap();
         *object.pointer_mut(field).unwrap() = value.into();

@@ -1,5 +1,5 @@
 //! Passes the marks of ordered queues between all journals with the real `Arbiter`, as the core that owns their
-//! Destination does. It waits for a silent journal without limit.
+//! Destination does. It waits for a silent journal without limit, unless its gateway returns with another local one.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,7 +11,10 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::cluster::{BANK, Cluster, MOODY, ORDERS, SERVICE};
-use base::{Epoch, IngestorUid, LogId, QueueId};
+use base::{
+    Epoch, IngestorUid, LogId, QueueId,
+    mistakes::{AnyMistake, is_planted},
+};
 use delivery::lanes::Arbiter;
 use journal::port::Log as _;
 use reports::pace::{Ask, Subject};
@@ -22,8 +25,20 @@ pub(super) const PASS_EVERY: Duration = Duration::from_millis(100);
 /// Time that the core takes to find a new journal.
 const DISCOVERY: Duration = Duration::from_secs(3);
 
+/// A mistake in this stand-in: it goes on waiting for a local journal that another has replaced.
+#[derive(Debug, PartialEq)]
+pub(super) struct ReplacedVolumeIsAwaited;
+
+impl AnyMistake for ReplacedVolumeIsAwaited {}
+
 #[derive(Default)]
 pub(super) struct Core {
+    /// The name of each local journal's gateway.
+    local_journals: Mutex<BTreeMap<LogId, String>>,
+    /// The local journals that were idle when their gateways last answered.
+    idle: Mutex<BTreeSet<LogId>>,
+    /// A journal that it doesn't call for now, and whose last marks it goes on with.
+    pub(super) neglected: Mutex<Option<LogId>>,
     /// The journals that it waits for, each from this time on.
     found_at: Mutex<BTreeMap<LogId, Instant>>,
     arbiters: Mutex<BTreeMap<QueueId, Arbiter>>,
@@ -42,11 +57,34 @@ impl Core {
         self.found_at.lock().remove(&log);
     }
 
+    /// Stops waiting for the local journal of a gateway that has left DNS, if it was idle.
+    pub(super) fn detach(&self, log: LogId) {
+        if self.idle.lock().contains(&log) {
+            self.forget(log);
+        }
+    }
+
+    /// Notes the local journal of a gateway that answers.
+    pub(super) fn hear_of(&self, gateway: &str, log: LogId, is_idle: bool) {
+        if is_idle {
+            self.idle.lock().insert(log);
+        } else {
+            self.idle.lock().remove(&log);
+        }
+        let mut local_journals = self.local_journals.lock();
+        local_journals.insert(log, gateway.to_owned());
+        if self.knows(log) && !is_planted(ReplacedVolumeIsAwaited) {
+            let replaced = local_journals.extract_if(.., |it, name| *it != log && name == gateway);
+            replaced.for_each(|(it, _)| self.forget(it));
+        }
+    }
+
     /// Calls each of the journals that answer once.
     pub(super) fn pass(&self, cluster: &Cluster, mut journals: Vec<Arc<ServedJournal>>) {
         let now = Instant::now();
         let mut found_at = self.found_at.lock();
         journals.retain(|it| *found_at.entry(it.wal.log()).or_insert(now + DISCOVERY) <= now);
+        journals.retain(|it| Some(it.wal.log()) != *self.neglected.lock());
         let awaited: Vec<_> = found_at
             .iter()
             .filter(|(_, at)| **at <= now)

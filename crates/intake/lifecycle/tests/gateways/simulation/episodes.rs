@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::{
     Verdict,
     cluster::{Access, BANK, BOT, HOOK, ORDERS, SHOP},
-    fleet::{Fleet, until},
+    fleet::{Fleet, LOCAL_ANSWERS, until},
     ledger::Sent,
     network::upload_time,
     pod::{PODS, Pod, journal_name},
@@ -64,7 +64,7 @@ pub(super) enum Episode {
 
 /// The rules of an episode. In every one, an acknowledged event arrives.
 struct Rules {
-    /// `None`: a process fails, which repeats the requests that it had open.
+    /// A second copy adds one. `None`: a process fails, which repeats the requests that it had open.
     max_arrivals: Option<usize>,
     /// Holds for the bank's senders, none of whom may be refused then.
     max_wait: Option<Duration>,
@@ -110,6 +110,7 @@ impl Episode {
     pub(super) async fn play(self, fleet: &Arc<Fleet>) -> Verdict {
         let (rules, first, local_before) =
             (self.rules(), fleet.next_number(), fleet.local_events());
+        let answers_before = fleet.local_answers(&LOCAL_ANSWERS);
         // The ring recognises a repeat only while its members stay the same.
         let repeats = rules.max_arrivals == Some(1) && self != Self::Restart;
         // Without them, a journal can be idle when a fault begins.
@@ -128,16 +129,26 @@ impl Episode {
         fleet.settle().await?;
         // A replaced gateway takes its count with it.
         let has_stored_locally = fleet.local_events() > local_before;
+        let has_passed_gate = fleet.local_answers(&LOCAL_ANSWERS) > answers_before;
         let ledger = fleet.ledger.lock();
         ledger.verdict()?;
         if let Some(max) = rules.max_arrivals {
             ledger.require(first, "an event arrives more often than it may", |it| {
-                it.arrivals.len() <= max
+                it.arrivals.len() <= max + it.keepers.len()
             })?;
         }
         require(
             rules.may_store_locally || !has_stored_locally,
             "an event goes to a local journal while the store works",
+        )?;
+        require(
+            rules.may_store_locally || !has_passed_gate,
+            "an event passes the gate while the store works",
+        )?;
+        ledger.require(
+            first,
+            "an event gets more second copies than it may",
+            |it| it.copy_calls <= usize::from(rules.may_store_locally),
         )?;
         if let Some(max) = rules.max_wait {
             ledger.require(first, "an event is refused", |it| {

@@ -1,7 +1,11 @@
 //! Starts, replaces and removes the gateways of a cluster, and waits until they are at rest.
 
 use std::{
-    sync::{Arc, atomic::AtomicUsize},
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -13,6 +17,7 @@ use super::{
     cluster::Cluster,
     core::PASS_EVERY,
     ledger::Ledger,
+    network::RingNetwork,
     pod::{PODS, Pod, STORE_KEY, World},
     require,
     traffic::ServiceState,
@@ -29,6 +34,9 @@ use outbound::testing::set_receivers;
 use zen_fabric_lifecycle::ServedJournal;
 
 const POLL: Duration = Duration::from_millis(100);
+
+/// The results of `gateway_local_answers_total`.
+pub(super) const LOCAL_ANSWERS: [&str; 4] = ["finished", "copied", "refused", "exempt"];
 
 pub(super) struct Random(Mutex<Seeded>);
 
@@ -48,7 +56,7 @@ impl Random {
 
 pub(super) struct Fleet {
     pub(super) random: Random,
-    pub(super) ledger: Mutex<Ledger>,
+    pub(super) ledger: Arc<Mutex<Ledger>>,
     pub(super) services: Mutex<ServiceState>,
     /// No more events come for the customers before this one.
     pub(super) oldest_customer: AtomicUsize,
@@ -68,9 +76,10 @@ pub(super) async fn until(seconds: u64, rule: &str, holds: impl Fn() -> bool) ->
 
 impl Fleet {
     pub(super) async fn start(seed: u64, config: Config) -> Result<Arc<Self>, String> {
+        let ledger = Arc::default();
         let fleet = Arc::new(Self {
             random: Random(Mutex::new(Seeded::new(seed))),
-            ledger: Mutex::default(),
+            ledger: Arc::clone(&ledger),
             services: Mutex::new(ServiceState::Up),
             oldest_customer: AtomicUsize::default(),
             world: Mutex::new(Arc::new(World {
@@ -78,9 +87,10 @@ impl Fleet {
                 cluster: Cluster::with_teams(0),
                 core: Arc::default(),
                 store: Default::default(),
+                is_store_down: false.into(),
                 keys: Mutex::new(STORE_KEY.to_owned()),
                 store_of_lost_cluster: None,
-                ring: Arc::default(),
+                ring: RingNetwork::new(&ledger),
                 gateway_without_compression: Mutex::default(),
                 config,
             })),
@@ -96,6 +106,10 @@ impl Fleet {
         loop {
             sleep(PASS_EVERY).await;
             let world = self.world();
+            for pod in self.pods().iter().filter(|it| !it.is_silent()) {
+                let (log, is_idle) = (pod.local.wal.log(), pod.is_local_journal_idle());
+                world.core.hear_of(&pod.name, log, is_idle);
+            }
             let journals = self
                 .pods()
                 .into_iter()
@@ -122,9 +136,10 @@ impl Fleet {
             cluster: Cluster::with_teams(lost.cluster.number + 1),
             core: Arc::default(),
             store: Default::default(),
+            is_store_down: false.into(),
             keys: Mutex::new(STORE_KEY.to_owned()),
             store_of_lost_cluster: Some(lost.store.clone()),
-            ring: Arc::default(),
+            ring: RingNetwork::new(&self.ledger),
             gateway_without_compression: Mutex::default(),
             config: lost.config.clone(),
         });
@@ -146,9 +161,26 @@ impl Fleet {
         self.world().core.forget(pod.local.wal.log());
     }
 
+    /// Kills some gateways in one loss, and notes the events that their volumes had. Each must be replaced.
+    pub(super) fn destroy_volumes(&self, indexes: &[usize]) {
+        let mut numbers = BTreeSet::new();
+        for pod in indexes.iter().map(|it| self.pod(*it)) {
+            pod.freeze();
+            numbers.extend(pod.volume.local_payloads());
+        }
+        let events = &mut self.ledger.lock().0;
+        numbers.into_iter().for_each(|it| events[it].losses += 1);
+    }
+
+    pub(super) fn set_store_down(&self, is_down: bool) {
+        self.world().is_store_down.store(is_down, Relaxed);
+        for pod in self.pods() {
+            pod.store.is_down.send_replace(is_down);
+        }
+    }
+
     /// Replaces a gateway that has stopped by one with an empty volume.
     pub(super) async fn replace(&self, index: usize) {
-        self.world().core.forget(self.pod(index).local.wal.log());
         self.start_again(index, self.empty_volume()).await;
     }
 
@@ -227,6 +259,13 @@ impl Fleet {
         let is_freed = pods.iter().all(|it| it.has_freed_closed_journals());
         require(is_freed, "a closed journal stays in memory")?;
         pods.iter().try_for_each(|pod| pod.store.verdict())
+    }
+
+    /// Returns how often the gateways have had one of these results for an event in a local journal.
+    pub(super) fn local_answers(&self, results: &[&str]) -> u64 {
+        let counts = self.pods().into_iter().flat_map(|it| it.local_answers());
+        let chosen = counts.filter(|(result, _)| results.contains(&&**result));
+        chosen.map(|(_, count)| count).sum()
     }
 
     /// Returns the number of events that the local journals have ever taken.

@@ -1,10 +1,10 @@
 //! Records what became of each event, and checks the rules that hold whatever has happened to its journal.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
     Verdict,
-    cluster::{ORDERS, SHARED},
+    cluster::{ORDERS, PAIR, SHARED},
 };
 
 /// Times count from the start of the history.
@@ -14,6 +14,7 @@ pub(super) struct Sent {
     pub(super) ingestor: String,
     /// The key of an ordered event, and the person whose events an erasure chooses.
     pub(super) customer: usize,
+    pub(super) lacks_id: bool,
     pub(super) sent_at: Duration,
     /// The gateway that got its last request.
     pub(super) gateway: String,
@@ -23,7 +24,7 @@ pub(super) struct Sent {
     pub(super) waited: Duration,
     /// The times at which its service has taken it.
     pub(super) arrivals: Vec<Duration>,
-    /// For a shared event, those of its second subscriber.
+    /// Those at its second receiver: a shared event's second subscriber, or the audit.
     pub(super) moody_arrivals: Vec<Duration>,
     pub(super) is_misdirected: bool,
     pub(super) body_bytes: usize,
@@ -31,14 +32,35 @@ pub(super) struct Sent {
     pub(super) is_altered: bool,
     /// True if its service has rejected it, or a gateway has withheld it, so that it may have a dead letter.
     pub(super) was_rejected: bool,
-    /// True if an erasure has chosen it, or it waited in a local journal whose volume was lost.
+    /// True if an erasure has chosen it, or it waited in a local journal of a cluster that was lost.
     pub(super) may_be_lost: bool,
+    /// True if it has a `reply`, or may not be repeated. It gets no second copy then, and so rests on one volume.
+    pub(super) is_command: bool,
+    /// Number of calls that have asked a gateway for a second copy.
+    pub(super) copy_calls: usize,
+    /// The indexes of the gateways that have taken one, or have died during the call.
+    pub(super) keepers: BTreeSet<usize>,
+    /// Number of losses that have destroyed a local journal with its payload.
+    pub(super) losses: usize,
     /// When an erasure of its customer has reported success.
     pub(super) erased_at: Option<Duration>,
 }
 
+impl Sent {
+    /// Returns whether it must arrive. A 2xx outlasts one loss of a volume, and nothing makes a new second copy then.
+    fn is_promised(&self) -> bool {
+        let bearable_losses = usize::from(!self.is_command);
+        self.acknowledged_at.is_some() && !self.may_be_lost && self.losses <= bearable_losses
+    }
+
+    fn is_lost(&self) -> bool {
+        let lacks_audit = self.ingestor == PAIR && self.moody_arrivals.is_empty();
+        self.is_promised() && (self.arrivals.is_empty() || lacks_audit)
+    }
+}
+
 /// An event's number is its index.
-#[derive(Default, Hash)]
+#[derive(Debug, Default, Hash)]
 pub(super) struct Ledger(pub(super) Vec<Sent>);
 
 impl Ledger {
@@ -76,8 +98,11 @@ impl Ledger {
 
     /// The fleet must have come to rest, and all dead letters must have been retried.
     pub(super) fn verdict(&self) -> Verdict {
-        self.require(0, "an acknowledged event is lost", |it| {
-            it.acknowledged_at.is_none() || it.may_be_lost || !it.arrivals.is_empty()
+        let lost = self.0.iter().filter(|it| it.is_lost()).count();
+        let rule = format!("an acknowledged event is lost, as the first of {lost}");
+        self.require(0, &rule, |it| !it.is_lost())?;
+        self.require(0, "a command gets a second copy", |it| {
+            !it.is_command || it.copy_calls == 0
         })?;
         self.require(0, "an event reaches another team", |it| !it.is_misdirected)?;
         self.require(0, "an event arrives with another body", |it| !it.is_altered)?;
@@ -135,13 +160,29 @@ impl Ledger {
                 .count()
         };
         format!(
-            "{} acknowledged, {} ordered, {} rejected, {} erased",
+            "{} acknowledged, {} ordered, {} copied, {} rejected, {} erased",
             count(|_| true),
             count(|it| it.ingestor == ORDERS),
+            count(|it| !it.keepers.is_empty()),
             count(|it| it.was_rejected),
             count(|it| it.erased_at.is_some())
         )
     }
+}
+
+#[test]
+fn an_event_outlasts_one_lost_volume_unless_it_is_a_command() {
+    let is_lost = |is_command, losses| {
+        let event = Sent {
+            acknowledged_at: Some(Duration::ZERO),
+            is_command,
+            losses,
+            ..Sent::default()
+        };
+        Ledger(vec![event]).verdict().is_err()
+    };
+    assert_eq!([0, 1, 2].map(|it| is_lost(false, it)), [true, true, false]);
+    assert_eq!([0, 1].map(|it| is_lost(true, it)), [true, false]);
 }
 
 #[test]

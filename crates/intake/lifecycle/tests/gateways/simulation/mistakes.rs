@@ -20,7 +20,7 @@ use super::{
 
 /// Each case has its mistakes, what is played, and words of a rule. One of 60 seeds must break that rule with the
 /// mistakes, and none without them.
-fn assert_all_are_found<Plot: Copy>(
+pub(super) fn assert_all_are_found<Plot: Copy>(
     cases: &[(Mistakes, Plot, &str)],
     play: fn(u64, Plot, Mistakes) -> Outcome,
 ) {

@@ -12,15 +12,16 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
+use http::Request;
 use parking_lot::Mutex;
 use tokio::{
     sync::watch,
     time::{Instant, sleep},
 };
-use tonic::{Status, service::Routes};
+use tonic::{Status, body::Body, service::Routes};
 use tower::{BoxError, ServiceExt as _};
 
-use super::Verdict;
+use super::{Verdict, ledger::Ledger, ring_copies::Copies, volume::Volume};
 use base::testing::simulation::Process;
 use region::ring::{Dialer, Transport};
 use store::testing::{Network, Transfer};
@@ -158,23 +159,45 @@ pub(super) enum RingFault {
     DropsResponses,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug)]
+pub(super) struct RingServer {
+    pub(super) index: usize,
+    pub(super) routes: Routes,
+    pub(super) process: Process,
+    pub(super) volume: Volume,
+}
+
+#[derive(Debug)]
 pub(super) struct RingNetwork {
-    pub(super) servers: Mutex<BTreeMap<SocketAddr, (Routes, Process)>>,
+    pub(super) servers: Mutex<BTreeMap<SocketAddr, RingServer>>,
+    pub(super) copies: Arc<Copies>,
     /// By the server's address. Its own calls to the others go on.
     pub(super) faults: Arc<Mutex<BTreeMap<SocketAddr, RingFault>>>,
 }
 
+impl RingNetwork {
+    pub(super) fn new(ledger: &Arc<Mutex<Ledger>>) -> Arc<Self> {
+        Arc::new(Self {
+            servers: Mutex::default(),
+            copies: Arc::new(Copies::new(Arc::clone(ledger))),
+            faults: Arc::default(),
+        })
+    }
+}
+
 impl Dialer for RingNetwork {
     fn dial(&self, address: SocketAddr) -> BoxFuture<'_, Result<Transport, BoxError>> {
-        let Some((routes, process)) = self.servers.lock().get(&address).cloned() else {
+        let Some(server) = self.servers.lock().get(&address).cloned() else {
             return ready(Err("connection refused".into())).boxed();
         };
-        let faults = Arc::clone(&self.faults);
-        let call = move |request| {
+        let (faults, copies) = (Arc::clone(&self.faults), Arc::clone(&self.copies));
+        let call = move |request: Request<Body>| {
             let send = || {
                 // In a task of its own, since a request that was sent arrives whatever becomes of its caller.
-                let serving = process.run(routes.clone().oneshot(request));
+                if request.uri().path().ends_with("/Keep") {
+                    return tokio::spawn(Arc::clone(&copies).carry(request, server.clone()));
+                }
+                let serving = server.process.run(server.routes.clone().oneshot(request));
                 tokio::spawn(sleep(Duration::from_millis(1)).then(|()| serving))
             };
             let fault = faults.lock().get(&address).copied();

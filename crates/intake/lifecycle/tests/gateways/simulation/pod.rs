@@ -5,9 +5,9 @@ use std::{
     net::SocketAddr,
     sync::{
         Arc, Weak,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
@@ -16,10 +16,10 @@ use prometheus::Registry;
 use super::{
     cluster::{ApiLink, Cluster},
     core::Core,
-    network::{RingNetwork, StoreLink},
+    network::{RingNetwork, RingServer, StoreLink},
     volume::Volume,
 };
-use base::{tasks::Tasks, testing::simulation::Process, time::Clock};
+use base::{Millis, tasks::Tasks, testing::simulation::Process, time::Clock};
 use config::Config;
 use gateway::{
     Options, PreparedGateway, Surroundings, journals::JournalChoice, testing::SocketlessGateway,
@@ -50,6 +50,8 @@ pub(super) struct World {
     pub(super) cluster: Arc<Cluster>,
     pub(super) core: Arc<Core>,
     pub(super) store: MemoryStore,
+    /// True while the store hangs for all gateways, also for those that start meanwhile.
+    pub(super) is_store_down: AtomicBool,
     /// The key file, which gateways read at their start.
     pub(super) keys: Mutex<String>,
     pub(super) store_of_lost_cluster: Option<MemoryStore>,
@@ -64,6 +66,7 @@ pub(super) struct Pod {
     pub(super) name: String,
     pub(super) volume: Volume,
     pub(super) process: Process,
+    pub(super) clock: Arc<NodeClock>,
     /// True while it is frozen, and after its end. The load balancer and the core notice that at once.
     is_silent: AtomicBool,
     pub(super) api: Arc<ApiLink>,
@@ -77,6 +80,27 @@ pub(super) struct Pod {
     registry: Registry,
     /// Has only the metrics of the ring, so that they are quick to read.
     ring_registry: Registry,
+}
+
+#[derive(Debug)]
+pub(super) struct NodeClock {
+    exact: Arc<dyn Clock>,
+    pub(super) millis_ahead: AtomicU64,
+}
+
+impl Clock for NodeClock {
+    fn now(&self) -> Millis {
+        let ahead = Duration::from_millis(self.millis_ahead.load(Relaxed));
+        self.exact.now().plus(ahead)
+    }
+
+    fn instant(&self) -> Instant {
+        self.exact.instant()
+    }
+
+    fn own(&self) -> Millis {
+        self.now()
+    }
 }
 
 struct MemoryPorts {
@@ -120,6 +144,11 @@ impl Ports for MemoryPorts {
 
 pub(super) fn journal_name(index: usize) -> String {
     format!("gateway-{index}")
+}
+
+/// The first two gateways share a node.
+fn node_name(index: usize) -> String {
+    format!("node-{}", index.max(1))
 }
 
 pub(super) fn ring_address(index: usize) -> SocketAddr {
@@ -178,6 +207,10 @@ impl Pod {
 
     async fn start_in(process: Process, index: usize, volume: Volume, world: &World) -> Self {
         let config = world.config(index);
+        let clock = Arc::new(NodeClock {
+            exact: Arc::clone(&world.clock),
+            millis_ahead: AtomicU64::new(0),
+        });
         let tasks = Tasks::new();
         let registry = Registry::new();
         let readiness = Readiness::new();
@@ -192,7 +225,7 @@ impl Pod {
             config,
             opener: Box::new(volume.clone()),
             caches: volume.cache_folders(),
-            clock: Arc::clone(&world.clock),
+            clock: clock.clone(),
             registry: registry.clone(),
             readiness: readiness.clone(),
             tasks: tasks.clone(),
@@ -201,7 +234,7 @@ impl Pod {
         let surroundings = Surroundings {
             client: client.clone(),
             journal: journals.local.clone(),
-            clock: Arc::clone(&world.clock),
+            clock: clock.clone(),
             registry: &registry,
             readiness: &readiness,
             tasks: &tasks,
@@ -215,11 +248,19 @@ impl Pod {
         let ring_registry = Registry::new();
         let joined = gateway.join_ring(&ring_registry, |host| {
             let dialer = world.ring.clone();
-            let clock = Arc::clone(&world.clock);
-            let options = ring::Options::new(name.clone(), world.config.ring.gateways_per_endpoint);
+            let clock = clock.clone();
+            let options = ring::Options {
+                node: Some(node_name(index)),
+                ..ring::Options::new(name.clone(), world.config.ring.gateways_per_endpoint)
+            };
             let (ring, routes) =
                 Ring::without_peers(options, host, dialer, clock, &tasks, &ring_registry)?;
-            let server = (routes, process.clone());
+            let server = RingServer {
+                index,
+                routes,
+                process: process.clone(),
+                volume: volume.clone(),
+            };
             world.ring.servers.lock().insert(address, server);
             (0..MAX_PODS).for_each(|other| ring.add_peer(ring_address(other)));
             Ok(ring)
@@ -236,13 +277,17 @@ impl Pod {
             client,
             ports: ports.clone(),
         };
-        let store = Arc::default();
+        let store = Arc::<StoreLink>::default();
+        store
+            .is_down
+            .send_replace(world.is_store_down.load(Relaxed));
         let is_retired = false;
         let stored = StoredJournals::start(world.stores(&store, &choice), neighbours, is_retired);
         Self {
             name,
             volume,
             process,
+            clock,
             is_silent: false.into(),
             api,
             store,
@@ -265,6 +310,10 @@ impl Pod {
         !self.is_silent() && self.readiness.failing_checks().is_empty()
     }
 
+    pub(super) fn is_local_journal_idle(&self) -> bool {
+        self.gateway.handle.is_local_journal_idle()
+    }
+
     pub(super) fn ring_members(&self) -> usize {
         let mut families = self.ring_registry.gather().into_iter();
         let members = families.find(|it| it.name() == "gateway_ring_members");
@@ -279,6 +328,11 @@ impl Pod {
 
     pub(super) fn local_events_by_reason(&self) -> BTreeMap<String, u64> {
         counts_by_reason(&self.registry, "gateway_local_events_total")
+    }
+
+    /// Returns how often the gateway has had each result for an event in its local journal.
+    pub(super) fn local_answers(&self) -> BTreeMap<String, u64> {
+        counts_by_reason(&self.registry, "gateway_local_answers_total")
     }
 
     /// Returns the gateway's own stored journal.
@@ -327,14 +381,20 @@ impl Pod {
         self.is_silent.store(false, Relaxed);
     }
 
-    /// Stops the gateway as SIGTERM does.
-    pub(super) async fn terminate(&self) {
+    /// Drains the gateway as `retire` does. Its process goes on.
+    pub(super) async fn retire(&self) {
         let draining = async {
             self.gateway.handle.leave(SHUTDOWN_DELAY).await;
             self.gateway.drain(GRACE).await;
         };
+        let retiring = self.stored.hand_over(SHUTDOWN_DELAY, draining);
+        self.process.run(retiring).await;
+    }
+
+    /// Stops the gateway as SIGTERM does.
+    pub(super) async fn terminate(&self) {
+        self.retire().await;
         let stopping = async {
-            self.stored.hand_over(SHUTDOWN_DELAY, draining).await;
             self.stored.stop(GRACE).await;
             self.local.tasks.stop(GRACE).await.ok();
             self.local.close(GRACE).await;

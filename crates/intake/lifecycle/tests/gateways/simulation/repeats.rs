@@ -1,4 +1,5 @@
-//! Decides how often an event may arrive. A fault excuses one repeat, and only of the events that it has met.
+//! Decides how often an event may arrive. A fault excuses one repeat, and only of the events that it has met. A second
+//! copy excuses one too, and needs an outage of the store.
 
 use std::{ops::Range, time::Duration};
 
@@ -22,6 +23,8 @@ pub(super) struct Repeats {
     /// Number of arrivals of each event that the episode has sent and judged.
     earlier: Vec<usize>,
     faults: Vec<Fault>,
+    outages: Vec<Range<Duration>>,
+    crashes: Vec<Range<Duration>>,
     clusters_lost_at: Vec<Duration>,
 }
 
@@ -30,12 +33,15 @@ impl Repeats {
         Self {
             earlier: ledger.0.iter().map(|it| it.arrivals.len()).collect(),
             faults: Vec::new(),
+            outages: Vec::new(),
+            crashes: Vec::new(),
             clusters_lost_at: Vec::new(),
         }
     }
 
     /// Once gateways have noticed an outage, they write each event to one local journal.
     pub(super) fn note_outage(&mut self, time: Range<Duration>) {
+        self.outages.push(with_margins(time.clone()));
         self.faults.push(Fault {
             doubles_writes: with_margins(time.start..time.start),
             span: with_margins(time),
@@ -43,6 +49,7 @@ impl Repeats {
     }
 
     pub(super) fn note_crash(&mut self, time: Range<Duration>) {
+        self.crashes.push(with_margins(time.start..time.start));
         self.faults.push(Fault {
             doubles_writes: with_margins(time.clone()),
             span: with_margins(time),
@@ -56,14 +63,29 @@ impl Repeats {
 
     pub(super) fn verdict(&self, ledger: &Ledger) -> Verdict {
         for (number, event) in ledger.0.iter().enumerate() {
-            let earlier = self.earlier.get(number).copied().unwrap_or(0);
-            if event.arrivals.len() > earlier.max(1) + self.excused(event) {
+            let earlier = self.earlier.get(number).copied();
+            if earlier.is_none() && event.keepers.len() > self.allowed_copies(event) {
+                return Err(format!(
+                    "an event gets more second copies than it may: {number}, {event:?}"
+                ));
+            }
+            let expected = earlier.unwrap_or(0).max(1 + event.keepers.len());
+            if event.arrivals.len() > expected + self.excused(event) {
                 return Err(format!(
                     "an event arrives more often than it may: {number}, {event:?}"
                 ));
             }
         }
         Ok(())
+    }
+
+    /// A gateway that dies during the call may have a copy, and the next one gets another.
+    fn allowed_copies(&self, event: &Sent) -> usize {
+        if !self.outages.iter().any(|it| it.contains(&event.sent_at)) {
+            return 0;
+        }
+        let meets_crash = self.crashes.iter().any(|it| it.contains(&event.sent_at));
+        1 + usize::from(meets_crash)
     }
 
     fn excused(&self, event: &Sent) -> usize {

@@ -18,7 +18,7 @@ use super::{
     pod::{MAX_PODS, Pod},
     repeats::Repeats,
     require,
-    traffic::{ServiceState, address_of, payloads_in},
+    traffic::{ServiceState, address_of},
 };
 use journal::port::Endpoints as _;
 
@@ -39,6 +39,8 @@ base::with_names! {
         ServicesReject,
         /// The store hangs for so long that events go to the local journals.
         Outage,
+        /// Any one volume is destroyed during such an outage, or soon after it.
+        LoseVolume,
         /// Nothing happens for so long that those move into the store.
         Calm,
         /// The store refuses deletions, until an erasure has failed for that.
@@ -75,10 +77,10 @@ pub(super) async fn play(fleet: &Arc<Fleet>, steps: &[Step]) -> Verdict {
         tracing::info!(?step, "a step begins");
         let began_at = fleet.elapsed();
         timeline.push((began_at, *step));
-        let verdict = Box::pin(step.play(fleet)).await;
+        let verdict = Box::pin(step.play(fleet, &mut repeats)).await;
         verdict.map_err(|rule| format!("{rule}, at step {index} ({})", step.name()))?;
         match step {
-            Step::Outage => repeats.note_outage(began_at..fleet.elapsed()),
+            Step::Outage | Step::LoseVolume => repeats.note_outage(began_at..fleet.elapsed()),
             Step::PowerCut => repeats.note_crash(began_at..fleet.elapsed()),
             // Only the loss of the cluster is a fault, and the recovery is none.
             Step::Recover => repeats.note_lost_cluster(began_at),
@@ -123,10 +125,10 @@ impl Step {
     /// Those that need no `Share`.
     pub(super) const OF_WEBHOOKS: &[Self] = Self::ALL.split_at(Self::Share as usize).0;
 
-    async fn play(self, fleet: &Arc<Fleet>) -> Verdict {
+    async fn play(self, fleet: &Arc<Fleet>, repeats: &mut Repeats) -> Verdict {
         // New events would overtake recovered ones, as the manual says, and would keep a fleet from resting.
         if matches!(self, Self::Recover | Self::Age) {
-            return self.act(fleet).await;
+            return self.act(fleet, repeats).await;
         }
         let ingestors = if shares(fleet) {
             &[SHARED][..]
@@ -134,7 +136,7 @@ impl Step {
             &INGESTORS
         };
         let acting = async {
-            self.act(fleet).await?;
+            self.act(fleet, repeats).await?;
             sleep(fleet.random.millis(500, 4_000)).await;
             Ok(())
         };
@@ -145,7 +147,7 @@ impl Step {
         }
     }
 
-    async fn act(self, fleet: &Arc<Fleet>) -> Verdict {
+    async fn act(self, fleet: &Arc<Fleet>, repeats: &mut Repeats) -> Verdict {
         let cluster = &fleet.world().cluster;
         let count = fleet.pods().len();
         let index = fleet.random.index(count);
@@ -154,6 +156,7 @@ impl Step {
             Self::ServicesFail => fleet.set_services(ServiceState::Down),
             Self::ServicesReject => fleet.set_services(ServiceState::Picky),
             Self::Outage => outage(fleet).await,
+            Self::LoseVolume => lose_volume(fleet, index, repeats).await,
             Self::Calm => sleep(fleet.random.millis(7_000, 14_000)).await,
             Self::DeletionsFail => refuse_deletions(fleet, true),
             Self::PowerCut => {
@@ -195,14 +198,22 @@ impl Step {
 }
 
 async fn outage(fleet: &Fleet) {
-    let set_down = |is_down| {
-        for pod in fleet.pods() {
-            pod.store.is_down.send_replace(is_down);
-        }
-    };
-    set_down(true);
+    fleet.set_store_down(true);
     sleep(fleet.random.millis(4_000, 12_000)).await;
-    set_down(false);
+    fleet.set_store_down(false);
+}
+
+/// The store returns before the loss, before the replacement, or after both.
+async fn lose_volume(fleet: &Fleet, index: usize, repeats: &mut Repeats) {
+    let losing = async {
+        sleep(fleet.random.millis(3_000, 14_000)).await;
+        let lost_at = fleet.elapsed();
+        fleet.destroy_volumes(&[index]);
+        sleep(fleet.random.millis(0, 6_000)).await;
+        fleet.replace(index).await;
+        repeats.note_crash(lost_at..fleet.elapsed());
+    };
+    tokio::join!(biased; outage(fleet), losing);
 }
 
 fn refuse_deletions(fleet: &Fleet, refuses: bool) {
@@ -245,7 +256,7 @@ async fn retry(fleet: &Fleet) -> Verdict {
     retried.map_err(|Incomplete(why)| format!("a retry fails: {why}"))
 }
 
-async fn mend(fleet: &Fleet) -> Verdict {
+pub(super) async fn mend(fleet: &Fleet) -> Verdict {
     revert(fleet);
     bring_team_back(fleet).await;
     refuse_deletions(fleet, false);
@@ -299,11 +310,8 @@ pub(super) async fn require_erased_gone(fleet: &Fleet) -> Verdict {
 async fn recover(fleet: &Fleet) -> Verdict {
     let pods = fleet.pods().into_iter();
     for pod in pods.filter(|it| it.stored.status().local_waiting > 0) {
-        let disk = &pod.volume.journal;
-        for (file, _) in disk.files() {
-            for number in payloads_in(&disk.contents(&file)) {
-                fleet.ledger.lock().0[number].may_be_lost = true;
-            }
+        for number in pod.volume.local_payloads() {
+            fleet.ledger.lock().0[number].may_be_lost = true;
         }
     }
     commands::note_withheld(fleet).await;

@@ -13,7 +13,7 @@ use regex::bytes::Regex;
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
-    cluster::{API_KEY, BANK, MOODY, REJECTED},
+    cluster::{API_KEY, AUDIT, BANK, MOODY, REJECTED},
     fleet::Fleet,
     ledger::Sent,
     pod::Pod,
@@ -26,6 +26,9 @@ pub(super) const SMALL: usize = 100;
 /// Size of the smallest body that a journal compresses. In a fleet that does so, all bodies have it.
 const COMPRESSED_FROM: usize = 2_048;
 
+/// Longer than a gateway waits for a delivery, before it asks for a second copy.
+const SLOW_RESPONSE: Duration = Duration::from_secs(2);
+
 /// Number of customers for whom events come at any time.
 const CUSTOMERS: usize = 2;
 
@@ -35,6 +38,10 @@ pub(super) enum ServiceState {
     Down,
     /// They reject every third event for good.
     Picky,
+    /// They take each event at once, and say so after [`SLOW_RESPONSE`].
+    Slow,
+    /// Only the audit fails, and says so after [`SLOW_RESPONSE`].
+    AuditHangs,
 }
 
 pub(super) fn event_id(number: usize) -> String {
@@ -66,7 +73,7 @@ pub(super) fn payloads_in(bytes: &[u8]) -> impl Iterator<Item = usize> {
 }
 
 /// It also finds the number in a body that arrives compressed by mistake.
-fn number_of_arrival(body: &[u8]) -> usize {
+pub(super) fn number_in(body: &[u8]) -> usize {
     static NUMBER: LazyLock<Regex> = LazyLock::new(|| Regex::new("([0-9]+) of customer").unwrap());
     let found = NUMBER.captures(body).unwrap();
     str::from_utf8(&found[1]).unwrap().parse().unwrap()
@@ -81,6 +88,7 @@ impl Fleet {
             ingestor: ingestor.to_owned(),
             customer: self.oldest_customer.load(Relaxed) + self.random.index(CUSTOMERS),
             sent_at: self.elapsed(),
+            is_command: self.world().cluster.takes_commands(ingestor),
             ..Sent::default()
         });
         number
@@ -98,11 +106,13 @@ impl Fleet {
         let event = self.ledger.lock().0[number].clone();
         let body = body_of(number, &event);
         let id = event_id(number);
-        let request = Request::post(path(event.team, &event.ingestor))
+        let mut request = Request::post(path(event.team, &event.ingestor))
             .header("content-type", "text/plain")
             .header("x-api-key", API_KEY)
-            .header("idempotency-key", &id)
             .header("customer", event.customer);
+        if !event.lacks_id {
+            request = request.header("idempotency-key", &id);
+        }
         let began_at = self.elapsed();
         let accepting = pod.gateway.accept(request.body(body.into()).unwrap(), &id);
         let result = pod.process.run(accepting).await;
@@ -159,19 +169,22 @@ impl Receivers for Fleet {
     ) -> BoxFuture<'_, Result<Response<Bytes>, fetch::Error>> {
         let (head, body) = request.into_parts();
         let body = body.into_inner().unwrap();
-        let number = number_of_arrival(&body);
+        let number = number_in(&body);
         let sent = &mut self.ledger.lock().0[number];
         sent.is_misdirected |= !head.uri.path().ends_with(sent.team);
         sent.is_altered |= body != body_of(number, sent);
-        let status = match *self.services.lock() {
+        let is_audit = head.uri.host().unwrap().starts_with(AUDIT);
+        let state = *self.services.lock();
+        let status = match state {
             ServiceState::Down => 503,
+            ServiceState::AuditHangs if is_audit => 503,
             ServiceState::Picky if number.is_multiple_of(3) => {
                 sent.was_rejected = true;
                 REJECTED
             }
-            ServiceState::Up | ServiceState::Picky => {
+            _ => {
                 let is_moody = head.headers["zen-ingestor"] == format!("{BANK}/{MOODY}");
-                let arrivals = if is_moody {
+                let arrivals = if is_moody || is_audit {
                     &mut sent.moody_arrivals
                 } else {
                     &mut sent.arrivals
@@ -181,8 +194,11 @@ impl Receivers for Fleet {
             }
         };
         let response = Response::builder().status(status).body(Bytes::new());
-        sleep(Duration::from_millis(20))
-            .map(|()| Ok(response.unwrap()))
-            .boxed()
+        let delay = match state {
+            ServiceState::Slow => SLOW_RESPONSE,
+            ServiceState::AuditHangs if is_audit => SLOW_RESPONSE,
+            _ => Duration::from_millis(20),
+        };
+        sleep(delay).map(|()| Ok(response.unwrap())).boxed()
     }
 }

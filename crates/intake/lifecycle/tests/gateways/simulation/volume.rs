@@ -1,10 +1,12 @@
 //! Keeps a gateway's files in memory, and writes its journals from tasks, so that their syncs take simulated time.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use super::traffic::payloads_in;
 use base::{
     mistakes::{AnyMistake, is_planted},
     tasks::Tasks,
@@ -28,6 +30,8 @@ const SYNC_TIME: Duration = Duration::from_millis(1);
 pub(super) struct Volume {
     pub(super) journal: SimDisk,
     pub(super) history: SimDisk,
+    /// Time before each write of the local journal, in which a power cut loses it.
+    pub(super) write_delay: Arc<Mutex<Duration>>,
     caches: Arc<MemoryCaches>,
     external_caches: Arc<MemoryCaches>,
     /// Determines the ids of new journals, so it must differ for each volume.
@@ -39,6 +43,7 @@ impl Volume {
         Self {
             journal: SimDisk::new(seed),
             history: SimDisk::new(seed),
+            write_delay: Arc::default(),
             caches: Arc::default(),
             external_caches: Arc::default(),
             seed,
@@ -58,10 +63,20 @@ impl Volume {
         Self {
             journal: crashed(&self.journal),
             history: crashed(&self.history),
+            write_delay: Arc::default(),
             caches: Arc::new(self.caches.after_power_cut()),
             external_caches: Arc::new(self.external_caches.after_power_cut()),
             seed: self.seed,
         }
+    }
+
+    /// Returns the numbers of the events whose payload is in the files of the local journal.
+    pub(super) fn local_payloads(&self) -> BTreeSet<usize> {
+        let mut numbers = BTreeSet::new();
+        for (file, _) in self.journal.files() {
+            numbers.extend(payloads_in(&self.journal.contents(&file)));
+        }
+        numbers
     }
 
     pub(super) fn folders(&self) -> Vec<(String, SimDisk)> {
@@ -84,9 +99,15 @@ impl Opener for Volume {
             let JournalFiles::Stored(held) = files else {
                 let wal =
                     Wal::open_manual(Arc::new(self.journal.clone()), options, clock, !self.seed)?;
-                let written = Arc::clone(&wal);
+                let (written, write_delay) = (Arc::clone(&wal), Arc::clone(&self.write_delay));
                 Tasks::new().spawn("local committer", async move {
-                    run_committer(&written, || async {}, || sleep(SYNC_TIME).map(Ok)).await;
+                    let wait_for_turn = || async {
+                        let delay = *write_delay.lock();
+                        if !delay.is_zero() {
+                            sleep(delay).await;
+                        }
+                    };
+                    run_committer(&written, wait_for_turn, || sleep(SYNC_TIME).map(Ok)).await;
                 });
                 return Ok(wal);
             };
