@@ -32,7 +32,16 @@ pub async fn overdue(
     receivers: &[&Receiver],
     timeout: Duration,
 ) -> Option<String> {
-    let mut awaited = missing(&ledger.lock(), &Received::default());
+    let awaited = missing(&ledger.lock(), &Received::default());
+    overdue_among(awaited, receivers, timeout).await
+}
+
+/// Like [`overdue`], for the events with these numbers.
+pub async fn overdue_among(
+    mut awaited: Vec<u64>,
+    receivers: &[&Receiver],
+    timeout: Duration,
+) -> Option<String> {
     let arrived = eventually("the events arrive", timeout, || {
         for receiver in receivers {
             let received = receiver.received.lock();

@@ -24,6 +24,7 @@ mod ring;
 mod rolling;
 mod scale;
 mod store;
+mod store_away;
 mod upgrade;
 mod world;
 
@@ -32,10 +33,7 @@ use std::path::PathBuf;
 use futures::future::BoxFuture;
 use harness::error::Result;
 
-pub use self::{
-    region_failover::EVENTS_MOVE,
-    store::{PAUSE_AFTER_LOSS, SENDERS_WAIT},
-};
+pub use self::{region_failover::EVENTS_MOVE, store::PAUSE_AFTER_LOSS, store_away::SENDERS_WAIT};
 use crate::figures::Figures;
 
 /// Command-line options that all chaos scenarios share.
@@ -105,14 +103,14 @@ pub const ALL: &[Scenario] = scenarios! {
         "With response.after, a gateway that is killed and loses its volume loses no acknowledged event"
     "gateway-loss" store::gateway_loss:
         "With a store, gateways that are lost with their disks or freeze lose no event, and order and rate limit hold"
-    "store-away" store::store_away:
-        "While the store is away, every sender gets 2xx within 4 s, and no journal moves"
+    "store-away" store_away::store_away:
+        "While the store is away, a ring answers every sender with 2xx, repeats at most 1 % of the events, and moves no journal"
     "ring" ring::ring:
         "A delivery that reaches all gateways arrives once, and a killed, frozen or retiring gateway causes no refusal or loss"
     "ring-loss" store::gateway_loss_with_ring:
         "With a ring and a store, ordered events go on within 6 s after a gateway is lost with its disk or freezes"
     "ring-store" store::with_ring:
-        "With a ring and a store, lost gateways lose no event of an ordered and an unordered Ingestor that share a rate limit"
+        "With a ring and a store, a lost volume loses no event, also while the store is away, and a lone gateway then answers 503"
     "upgrade" upgrade::upgrade:
         "An upgrade from the program of --older and a rollback, with two gateways and a ring, refuse and lose no event"
     "order" order::order:

@@ -255,6 +255,21 @@ impl ForwardingFleet {
             .await
     }
 
+    /// Waits until each gateway knows that the store is away.
+    pub async fn until_outage_is_known(&self) -> Result<()> {
+        for number in 0..=self.fleet.more_gateways.len() {
+            self.until_store(number, "misses its store", |it| !it.available)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of events and dead letters in a gateway's local journal.
+    pub async fn local_waiting(&self, number: usize) -> Result<u64> {
+        let store = self.status(number).await?.store;
+        Ok(store.map_or(0, |it| it.local_waiting))
+    }
+
     /// Waits until a gateway has adopted so many journals.
     pub async fn until_adopted(&self, number: usize, count: usize) -> Result<()> {
         let has_them = |store: &StoreStatus| {

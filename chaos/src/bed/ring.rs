@@ -51,7 +51,18 @@ impl Fleet {
 
     /// Returns how many events the gateways have counted with this `result` since their last start.
     pub async fn ring_events(&mut self, result: &str) -> Result<u64> {
-        let series = format!("zen_fabric_gateway_ring_events_total{{result=\"{result}\"}}");
+        self.sum_of("zen_fabric_gateway_ring_events_total", result)
+            .await
+    }
+
+    /// Like [`Fleet::ring_events`], for the answers to events that only a local journal had.
+    pub async fn local_answers(&mut self, result: &str) -> Result<u64> {
+        self.sum_of("zen_fabric_gateway_local_answers_total", result)
+            .await
+    }
+
+    async fn sum_of(&mut self, counter: &str, result: &str) -> Result<u64> {
+        let series = format!("{counter}{{result=\"{result}\"}}");
         let (http, mut sum) = (HttpClient::default(), 0);
         for url in self.admin_urls()? {
             sum += http.metric(&url, &series).await?.unwrap_or_default();

@@ -1,6 +1,9 @@
 //! Loses all gateways of one cluster with their disks, and recovers their waiting events in another.
 //!
 //! Both clusters' Destinations lead to one receiver, which so sees every loss, repeat and overtaking.
+//!
+//! An event that a gateway accepts while its store stalls is on two volumes and not in the store, where `recover` would
+//! find it. So `recovery-faults` spares all but one of the volumes that have such events.
 
 use std::{pin::pin, time::Duration};
 
@@ -8,7 +11,11 @@ use harness::{clock::Moment, error::Result, objects::eventually, process::flag, 
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{Options, store::RATE, world::World};
+use super::{
+    Options,
+    store::{RATE, STEADY},
+    world::World,
+};
 use crate::{
     bed::forwarding::{DESTINATION, ForwardingFleet, KEYS, Setup, forwarder},
     command,
@@ -20,6 +27,12 @@ const GATEWAYS: usize = 3;
 /// Events a second with which each gateway's journal is filled.
 const FILL_RATE: u32 = 200;
 
+/// Rounds from one outage of the store to the next. It shares no factor with the number of [`FAULTS`].
+const OUTAGE_EVERY: usize = 6;
+
+/// Events that are accepted in such an outage. At [`STEADY`], that takes longer than the 3 s of a stall.
+const OUTAGE_EVENTS: usize = 150;
+
 /// Events that one interruption may repeat: a batch, and an open request for each key.
 const MAX_REPEATS: u64 = 256 + KEYS;
 
@@ -28,6 +41,9 @@ const PATIENCE: Duration = Duration::from_mins(4);
 
 /// Longer than the 10 s after which the journals of a frozen gateway can be taken.
 const FREEZE: Duration = Duration::from_secs(13);
+
+/// Time in which gateways see that a Destination is suspended. Their watch takes milliseconds.
+const SUSPENDED_WITHIN: Duration = Duration::from_secs(1);
 
 /// The fields end in this order, since `eu` has the store.
 struct Regions {
@@ -56,19 +72,20 @@ const FAULTS: [Fault; 5] = [
 
 impl Regions {
     /// Starts both with an ordered Ingestor, whose Destination is suspended in `eu`. That runs the program of `--older`.
-    async fn start(options: &Options, name: &str) -> Result<Self> {
+    async fn start(options: &Options, name: &str, eu: Setup) -> Result<Self> {
         let entry = json!({ "name": DESTINATION, "key": "body.key", "ordered": true });
         let mut ingestor = forwarder("events", json!({ "destinations": [entry] }));
         ingestor["spec"]["placement"] = json!({ "regions": ["eu", "us"] });
-        let setup = |region| Setup {
+        let in_region = |region, setup| Setup {
             flags: vec![format!("--region={region}")],
-            ..Setup::default()
+            ..setup
         };
+        let (eu, us) = (in_region("eu", eu), in_region("us", Setup::default()));
         let of_eu = Options {
             binary: options.older.as_ref().unwrap_or(&options.binary).clone(),
             ..options.clone()
         };
-        let eu = World::start(&of_eu, name, setup("eu"), std::slice::from_ref(&ingestor)).await?;
+        let eu = World::start(&of_eu, name, eu, std::slice::from_ref(&ingestor)).await?;
         eu.forwarding
             .change_destination(json!({ "enabled": false }))
             .await?;
@@ -76,11 +93,7 @@ impl Regions {
             options.scratch.join(name).join("us"),
             options.binary.clone(),
         );
-        let mut us = Box::pin(
-            eu.forwarding
-                .start_neighbour(&dir, binary, setup("us"), "eu"),
-        )
-        .await?;
+        let mut us = Box::pin(eu.forwarding.start_neighbour(&dir, binary, us, "eu")).await?;
         us.change_destination(eu.forwarding.receiver.destination(DESTINATION)["spec"].take())
             .await?;
         us.create_from(&ingestor).await?;
@@ -91,22 +104,77 @@ impl Regions {
         })
     }
 
-    /// Lets `eu` accept so many more events, and then kills its gateways and deletes their volumes.
-    async fn fill_and_lose(&mut self, events: usize) -> Result<()> {
+    /// Lets `eu` accept so many more events, at this rate for each gateway.
+    async fn fill(&mut self, events: usize, per_second: u32) -> Result<()> {
         let wanted = self.eu.ledger.lock().acknowledged() + events;
-        self.eu.start_loads(FILL_RATE)?;
+        self.eu.start_loads(per_second)?;
         let has_all = async || Ok(self.eu.ledger.lock().acknowledged() >= wanted);
         eventually("eu accepts the events", PATIENCE, has_all).await?;
         self.eu.stop_loads().await;
+        Ok(())
+    }
+
+    /// Kills the gateways of `eu`, and deletes all their volumes.
+    async fn lose_all_volumes(&mut self) -> Result<()> {
         for gateway in 0..GATEWAYS {
-            let status = self.eu.forwarding.status(gateway).await?;
-            let local = status.store.unwrap_or_default().local_waiting;
+            let local = self.eu.forwarding.local_waiting(gateway).await?;
             let overload = (local > 0).then(|| format!("{local} are local"));
             self.eu
                 .figures
                 .check("all events are in the store", overload);
             self.eu.forwarding.destroy(gateway)?;
         }
+        Ok(())
+    }
+
+    /// Kills the gateways of `eu`. Deletes the volume with the most local events, and those without any. Returns the
+    /// number of events on the others.
+    async fn lose_dispensable_volumes(&mut self) -> Result<usize> {
+        let mut volumes = Vec::new();
+        for gateway in 0..GATEWAYS {
+            volumes.push((self.eu.forwarding.local_waiting(gateway).await?, gateway));
+        }
+        let (fullest, mut spared) = (volumes.iter().copied().max(), 0);
+        for (local, gateway) in volumes {
+            let is_lost = local == 0 || Some((local, gateway)) == fullest;
+            if is_lost {
+                self.eu.forwarding.destroy(gateway)?;
+            } else {
+                self.eu.forwarding.gateway(gateway)?.kill()?;
+                spared += local;
+            }
+            if local > 0 {
+                let fate = if is_lost { "lost" } else { "spared" };
+                self.eu.figures.note(format!(
+                    "the volume of gateway-{gateway} is {fate} with {local} local events"
+                ));
+            }
+        }
+        Ok(usize::try_from(spared).unwrap_or(usize::MAX))
+    }
+
+    /// Like [`Regions::lose_dispensable_volumes`], after `eu` has accepted further events without its store.
+    async fn lose_in_outage(&mut self) -> Result<usize> {
+        self.eu.forwarding.fleet.until_ring_is_complete().await?;
+        self.eu.forwarding.link()?.refuse();
+        self.fill(OUTAGE_EVENTS, STEADY).await?;
+        let spared = self.lose_dispensable_volumes().await?;
+        self.eu.forwarding.link()?.mend();
+        let none = (spared == 0).then(|| "no other volume has any".to_owned());
+        self.eu
+            .figures
+            .check("an outage leaves events on several volumes", none);
+        Ok(spared)
+    }
+
+    /// Lets `eu` deliver all that it still has. Nothing renews a lost second copy, so this precedes the next loss.
+    async fn deliver_leftovers(&mut self) -> Result<()> {
+        let (eu, began_at) = (&self.eu.forwarding, Moment::now());
+        eu.change_destination(json!({ "enabled": true })).await?;
+        until_idle(eu, "eu").await?;
+        self.eu.leftovers_arrive.push(began_at..Moment::now());
+        eu.change_destination(json!({ "enabled": false })).await?;
+        sleep(SUSPENDED_WITHIN).await;
         Ok(())
     }
 
@@ -139,18 +207,6 @@ impl Regions {
     fn repeats(&self) -> usize {
         let (requests, events) = self.arrived();
         usize::try_from(requests).unwrap_or(usize::MAX) - events
-    }
-
-    async fn until_us_is_idle(&self) -> Result<()> {
-        eventually("us has sent what it has", PATIENCE, async || {
-            let mut is_idle = true;
-            for gateway in 0..GATEWAYS {
-                let status = self.us.status(gateway).await?;
-                is_idle &= status.waiting == 0 && status.store.is_some_and(|it| it.available);
-            }
-            Ok(is_idle)
-        })
-        .await
     }
 
     /// Causes a fault as soon as the first event of a recovery has arrived, and brings `eu` back.
@@ -197,11 +253,32 @@ impl Regions {
     }
 }
 
+/// Waits until all gateways of a region have their journals, and nothing waits in them.
+async fn until_idle(fleet: &ForwardingFleet, region: &str) -> Result<()> {
+    eventually(
+        &format!("{region} has sent what it has"),
+        PATIENCE,
+        async || {
+            let mut is_idle = true;
+            for gateway in 0..GATEWAYS {
+                let status = fleet.status(gateway).await?;
+                is_idle &= status.waiting == 0
+                    && status
+                        .store
+                        .is_some_and(|it| it.available && it.local_waiting == 0);
+            }
+            Ok(is_idle)
+        },
+    )
+    .await
+}
+
 pub(super) async fn region_loss(options: &Options) -> Result<Figures> {
-    let mut regions = Box::pin(Regions::start(options, "region-loss")).await?;
+    let mut regions = Box::pin(Regions::start(options, "region-loss", Setup::default())).await?;
     let limit = json!({ "http": { "rateLimit": { "rate": RATE } } });
     regions.us.change_destination(limit).await?;
-    regions.fill_and_lose(options.pick(10_000, 1_000)).await?;
+    regions.fill(options.pick(10_000, 1_000), FILL_RATE).await?;
+    regions.lose_all_volumes().await?;
     let acknowledged = regions.eu.ledger.lock().acknowledged();
     regions
         .eu
@@ -214,7 +291,7 @@ pub(super) async fn region_loss(options: &Options) -> Result<Figures> {
             .eu
             .figures
             .note(printed.lines().last().unwrap_or_default());
-        regions.until_us_is_idle().await?;
+        until_idle(&regions.us, "us").await?;
         let first = regions
             .eu
             .forwarding
@@ -250,14 +327,25 @@ pub(super) async fn region_loss(options: &Options) -> Result<Figures> {
 }
 
 pub(super) async fn with_faults(options: &Options) -> Result<Figures> {
-    let mut regions = Box::pin(Regions::start(options, "recovery-faults")).await?;
+    let eu = Setup {
+        has_ring: true,
+        ..Setup::default()
+    };
+    let mut regions = Box::pin(Regions::start(options, "recovery-faults", eu)).await?;
     let what = "events that one fault during a recovery repeats";
     let faults = FAULTS.into_iter().cycle().take(options.pick(20, 5));
     let mut repeated_before = 0;
     for (round, fault) in faults.enumerate() {
-        regions.fill_and_lose(3_000).await?;
+        regions.fill(3_000, FILL_RATE).await?;
+        let spared = if round.is_multiple_of(OUTAGE_EVERY) {
+            regions.lose_in_outage().await?
+        } else {
+            regions.lose_dispensable_volumes().await?
+        };
+        // Both regions have one store, and nothing moves while `us` misses it.
+        until_idle(&regions.us, "us").await?;
         Box::pin(regions.interrupt(round % GATEWAYS, fault)).await?;
-        regions.until_us_is_idle().await?;
+        until_idle(&regions.us, "us").await?;
         let ((_, arrived), acknowledged) =
             (regions.arrived(), regions.eu.ledger.lock().acknowledged());
         // A repeated batch arrives with the next recovery.
@@ -268,6 +356,17 @@ pub(super) async fn with_faults(options: &Options) -> Result<Figures> {
             "{round}: {fault:?}; {arrived} of {acknowledged} have arrived, {repeats} again"
         ));
         figures.add_count(what, repeats);
+        if spared > 0 {
+            regions.deliver_leftovers().await?;
+            let repeats =
+                regions.repeats() - std::mem::replace(&mut repeated_before, regions.repeats());
+            let figures = &mut regions.eu.figures;
+            figures.note(format!(
+                "the spared volumes have delivered, and {repeats} arrived again"
+            ));
+            // Each of their events may also have been on another volume, or in the store.
+            figures.add_count(what, repeats.saturating_sub(spared));
+        }
     }
     regions
         .eu

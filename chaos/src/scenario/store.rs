@@ -1,8 +1,7 @@
-//! Breaks a fleet whose journals are in a store: its gateways are lost or freeze, or the store is away.
+//! Breaks a fleet whose journals are in a store: its gateways are lost or freeze.
 
 use std::time::Duration;
 
-use cluster::store::Link;
 use harness::{clock::Moment, error::Result, report::Bar};
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -16,7 +15,6 @@ use crate::{
 
 pub const PAUSE_AFTER_LOSS: &str =
     "longest pause of delivery after a gateway is lost with its disk";
-pub const SENDERS_WAIT: &str = "a sender's wait while the store is away";
 const PAUSE_AFTER_FREEZE: &str = "longest pause of delivery after a gateway freezes";
 const PAUSE_AFTER_RETURN: &str = "longest pause of delivery after the gateway is back";
 
@@ -29,7 +27,7 @@ const STORE_ROUND_TRIP: Duration = Duration::from_millis(30);
 pub(super) const RATE: usize = 100;
 
 /// Events a second for each gateway. Together they leave two thirds of [`RATE`] for the backlog of a pause.
-const STEADY: u32 = 10;
+pub(super) const STEADY: u32 = 10;
 
 /// Events that a gateway gets within a second before its fault. They exceed [`RATE`], so some wait in its journal.
 const BURST: u32 = 250;
@@ -39,7 +37,7 @@ const ORDERED: usize = 0;
 const UNORDERED: usize = 1;
 
 /// Time after which every gateway would have adopted a journal: 10 s without a renewal, and 5 s to the next list.
-const PAST_ADOPTION: Duration = Duration::from_secs(15);
+pub(super) const PAST_ADOPTION: Duration = Duration::from_secs(15);
 
 /// Time in which a woken gateway writes the requests that it was about to write when it froze.
 const WAKES_WITHIN: Duration = Duration::from_secs(1);
@@ -137,9 +135,22 @@ impl World {
 
     pub(super) fn check_order(&mut self) {
         let (ledger, received) = (self.ledger.lock(), self.forwarding.receiver.received.lock());
+        let is_leftover = |number: &u64| {
+            let arrival = received.arrivals.get(number);
+            let mut spans = self.leftovers_arrive.iter();
+            arrival.is_some_and(|it| spans.any(|span| span.contains(&it.first_at)))
+        };
         let ordered = ledger.since(0).filter(|(_, it)| it.target == ORDERED);
-        let overtakings = overtakings(ordered, &received, KEYS, &self.late_repeats_excused);
-        let overtakings: Vec<_> = overtakings.into_iter().flatten().collect();
+        let groups: [Vec<_>; 2] = ordered.partition(|(number, _)| is_leftover(number)).into();
+        let verdicts = groups.into_iter().flat_map(|events| {
+            overtakings(
+                events.into_iter(),
+                &received,
+                KEYS,
+                &self.late_repeats_excused,
+            )
+        });
+        let overtakings: Vec<_> = verdicts.flatten().collect();
         let what = "events that overtake an earlier one of their key";
         self.figures.add_count(what, overtakings.len());
         self.figures.require(what, "", Bar::max(0.0));
@@ -215,17 +226,9 @@ pub(super) async fn with_ring(options: &Options) -> Result<Figures> {
         world.figures.goal(&what, "ms", Bar::NONE);
     }
 
-    world
-        .figures
-        .note("the store refuses, which turns the ring off");
     // The senders of the lost gateways were refused.
     world.ledger.lock().rejections.clear();
-    world.forwarding.link()?.refuse();
-    sleep(PAST_ADOPTION).await;
-    world.forwarding.link()?.mend();
-    world.catches_up().await;
-    world.stop_loads().await;
-    world.check_none_refused("the store refuses");
+    world.lose_volume_in_outage().await?;
 
     world.forwarding.fleet.until_ring_is_complete().await?;
     world
@@ -233,60 +236,5 @@ pub(super) async fn with_ring(options: &Options) -> Result<Figures> {
         .await?;
     world.finish().await;
     world.check_order_and_rate();
-    Ok(world.figures)
-}
-
-pub(super) async fn store_away(options: &Options) -> Result<Figures> {
-    let flags = options
-        .too_strong
-        .then(|| "--store-mode=require".to_owned());
-    let setup = Setup {
-        flags: flags.into_iter().collect(),
-        ..Setup::default()
-    };
-    let ingestors = [forwarder("events", unordered())];
-    let mut world = World::start(options, "store-away", setup, &ingestors).await?;
-    world.start_loads(STEADY)?;
-    // By then, the first gateway has listed the heads of the others.
-    sleep(Duration::from_secs(6)).await;
-    let epochs = world.forwarding.epochs().await?;
-    let unknown = (epochs.len() != GATEWAYS).then(|| format!("{epochs:?}"));
-    world.figures.check("each gateway has a journal", unknown);
-
-    let first = world.ledger.lock().sent();
-    let outage = Duration::from_secs(options.pick(60, 15));
-    let faults: [(_, fn(&Link)); 2] = [("is silent", Link::silence), ("refuses", Link::refuse)];
-    for (fault, begin) in faults {
-        world
-            .figures
-            .note(format!("the store {fault} for {outage:?}"));
-        let began_at = Moment::now();
-        begin(world.forwarding.link()?);
-        sleep(outage).await;
-        let pause = {
-            let received = world.forwarding.receiver.received.lock();
-            longest_pause(&received.request_times, began_at, Moment::now())
-        };
-        let stalled = (pause > outage / 2).then(|| format!("none for {pause:?}"));
-        world.figures.check("new events arrive meanwhile", stalled);
-
-        world.forwarding.link()?.mend();
-        for gateway in 0..GATEWAYS {
-            world.forwarding.until_available(gateway).await?;
-        }
-        sleep(PAST_ADOPTION).await;
-        let now = world.forwarding.epochs().await?;
-        let changed = (now != epochs).then(|| format!("{epochs:?} became {now:?}"));
-        world.figures.check("no epoch changes", changed);
-    }
-    world.finish().await;
-    world.check_none_refused("the store is away");
-
-    let ledger = world.ledger.lock();
-    let waits = ledger.since(first);
-    let waits = waits.filter_map(|(_, it)| it.wait_millis());
-    world.figures.add(SENDERS_WAIT, waits);
-    world.figures.goal(SENDERS_WAIT, "ms", Bar::max(4_000.0));
-    drop(ledger);
     Ok(world.figures)
 }

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Longest wait for events: several times the 20 s in which a stored journal moves.
-const ARRIVED_WITHIN: Duration = Duration::from_secs(90);
+pub(super) const ARRIVED_WITHIN: Duration = Duration::from_secs(90);
 
 /// Deliveries that [`World::repeat_at_all`] has under way: enough to share commits, too few to overload two CPUs.
 const REPEATS_AT_ONCE: usize = 16;
@@ -42,6 +42,8 @@ pub(super) struct World {
     pub(super) figures: Figures,
     /// The times in which the manual lets an ordered event arrive again after a newer one.
     pub(super) late_repeats_excused: Vec<Range<Moment>>,
+    /// The times in which a region delivers what a recovery has left there. Those events keep only their own order.
+    pub(super) leftovers_arrive: Vec<Range<Moment>>,
     /// Steady load of each gateway that has one, by its number.
     loads: BTreeMap<usize, Load>,
 }
@@ -66,6 +68,7 @@ impl World {
             ledger: SharedLedger::new(Ledger::new(targets).into()),
             figures,
             late_repeats_excused: Vec::new(),
+            leftovers_arrive: Vec::new(),
             loads: BTreeMap::new(),
         })
     }
