@@ -21,6 +21,7 @@ use crate::{
 pub const SENDERS_WAIT: &str = "a sender's wait while the store is away";
 const WAIT_ONCE_KNOWN: &str = "a sender's wait once all gateways know of the outage";
 const ARRIVE_TWICE: &str = "events that arrive twice, against those sent during an outage";
+const TWICE_ONCE_KNOWN: &str = "the same, only of the events sent once all gateways know of it";
 
 const GATEWAYS: usize = 3;
 
@@ -91,6 +92,11 @@ impl World {
         ));
         self.figures
             .add(ARRIVE_TWICE, [100.0 * float(all) / float(sent.max(1))]);
+        let sent = known.clone().count();
+        self.figures.add(
+            TWICE_ONCE_KNOWN,
+            [100.0 * float(of_known) / float(sent.max(1))],
+        );
         let ledger = self.ledger.lock();
         let events = ledger
             .since(known.start)
@@ -220,5 +226,6 @@ pub(super) async fn store_away(options: &Options) -> Result<Figures> {
     drop(ledger);
     world.figures.goal(WAIT_ONCE_KNOWN, "ms", Bar::p99(1_000.0));
     world.figures.goal(ARRIVE_TWICE, "%", Bar::max(1.0));
+    world.figures.goal(TWICE_ONCE_KNOWN, "%", Bar::max(1.0));
     Ok(world.figures)
 }
