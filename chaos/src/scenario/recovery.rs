@@ -7,7 +7,13 @@
 
 use std::{pin::pin, time::Duration};
 
-use harness::{clock::Moment, error::Result, objects::eventually, process::flag, report::Bar};
+use harness::{
+    clock::Moment,
+    error::{Error, Result},
+    objects::eventually,
+    process::flag,
+    report::Bar,
+};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -26,6 +32,10 @@ const GATEWAYS: usize = 3;
 
 /// Events a second with which each gateway's journal is filled.
 const FILL_RATE: u32 = 200;
+
+/// Open requests at which a fill waits for their answers: a quarter of a second's. A busy machine would otherwise get
+/// more than it can answer in time, and acknowledge nothing.
+const MAX_UNANSWERED: u64 = 150;
 
 /// Rounds from one outage of the store to the next. It shares no factor with the number of [`FAULTS`].
 const OUTAGE_EVERY: usize = 6;
@@ -107,9 +117,20 @@ impl Regions {
     /// Lets `eu` accept so many more events, at this rate for each gateway.
     async fn fill(&mut self, events: usize, per_second: u32) -> Result<()> {
         let wanted = self.eu.ledger.lock().acknowledged() + events;
-        self.eu.start_loads(per_second)?;
-        let has_all = async || Ok(self.eu.ledger.lock().acknowledged() >= wanted);
-        eventually("eu accepts the events", PATIENCE, has_all).await?;
+        let began_at = Moment::now();
+        while self.eu.ledger.lock().acknowledged() < wanted {
+            if began_at.elapsed() > PATIENCE {
+                let refusals = self.eu.ledger.lock().rejections.clone();
+                return Err(Error::new(format!(
+                    "let eu accept {events} events: not within {PATIENCE:?}; its refusals are {refusals:?}"
+                )));
+            }
+            if self.eu.ledger.lock().unanswered() > MAX_UNANSWERED {
+                self.eu.stop_loads().await;
+            }
+            self.eu.start_loads(per_second)?;
+            sleep(Duration::from_millis(50)).await;
+        }
         self.eu.stop_loads().await;
         Ok(())
     }

@@ -121,6 +121,13 @@ impl Ledger {
         let all = self.entries.iter();
         all.filter(|entry| entry.acknowledged.is_some()).count()
     }
+
+    /// Returns how many events wait for their answer, provided that nobody has taken the rejections out.
+    #[must_use]
+    pub fn unanswered(&self) -> u64 {
+        let rejected: u64 = self.rejections.values().sum();
+        self.sent() - count(self.acknowledged()) - rejected
+    }
 }
 
 fn index(number: u64) -> usize {
