@@ -170,8 +170,8 @@ pub struct ForwardState {
     pub is_awaited: bool,
     /// Set if senders get the responses of this entry, by `reply`. Only for the gateway.
     pub reply: Option<ReplyMode>,
-    /// True if the Destination was read, and its `retryOn` allows a request to be repeated. Only for the gateway.
-    pub may_repeat: bool,
+    /// Whether `retryOn` of the last usable Destination allows a request to be repeated. Only for the gateway.
+    pub may_repeat: Option<bool>,
     /// True if the entry has `ordered`. Only for the gateway.
     pub is_ordered: bool,
     /// Why the entry can't name a Destination with `subscribers`. Only for the gateway.

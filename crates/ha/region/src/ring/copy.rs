@@ -11,7 +11,7 @@ use crate::{
     health::PROBE_INTERVAL,
     pb::{self, keep_response::Outcome},
 };
-use base::{Event, IngestorUid, KeyHash, Millis, PayloadDigest, new_event};
+use base::{Event, IngestorUid, KeyHash, Millis, PayloadDigest, new_event, pool::Permit};
 
 /// Age from which a copy is refused, counted from the last probe that its caller had an answer to.
 pub(super) const MAX_AGE: Duration = PROBE_INTERVAL.saturating_add(STORE_TIMEOUT);
@@ -35,8 +35,9 @@ pub struct SecondCopy {
     pub request_id: Option<String>,
 }
 
-/// Ends with the body of a copy whose head has come, or with the reason why the copy must be refused.
-pub type CopyBody<'a> = BoxFuture<'a, Result<Bytes, String>>;
+/// Ends with the body of a copy whose head has come, or with the reason why the copy must be refused. The body's
+/// reservation of memory must be held until its write ends, which may be long after its caller has given up.
+pub type CopyBody<'a> = BoxFuture<'a, Result<(Bytes, Permit), String>>;
 
 /// Returns the time after which a caller leaves a gateway that hasn't answered for a body of this size.
 pub(super) fn time_limit(body_bytes: usize) -> Duration {

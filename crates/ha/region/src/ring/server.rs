@@ -85,18 +85,20 @@ impl Shared {
         let copy = SecondCopy::from_head(head)?;
         let size = length + copy.event.headers.packed_len() + CALL_OVERHEAD;
         let size = u32::try_from(size).unwrap_or(u32::MAX);
-        let Some(_reservation) = self.incoming_bytes.try_take_in(&copy.namespace, size) else {
-            return Ok(Err("too many events come at once".to_owned()));
-        };
+        let team = self.incoming_bytes.member_in(&copy.namespace);
         // The age is checked after the host has registered the write, so that no pause can lie between the two.
         let body = async {
             if self.is_too_late(served) && !planted!(KeepsLateCopy) {
                 return Err(TOO_LATE.to_owned());
             }
+            // Large copies take turns, within half of their time. A small one is better off at the next gateway.
+            let for_room = copy::time_limit(length).saturating_sub(copy::MAX_AGE) / 2;
+            let memory = timeout(for_room, team.take(size)).await;
+            let memory = memory.or(Err("too many events come at once"))?;
             let receiving = receive_body(first.body, length, &mut others);
             let received = timeout(copy::time_limit(length), receiving).await;
-            let body = received.map_err(|_elapsed| TOO_LATE.to_owned())?;
-            body.map_err(|status| status.message().to_owned())
+            let body = received.or(Err(TOO_LATE))?;
+            Ok((body.map_err(|status| status.message().to_owned())?, memory))
         };
         Ok(self.host.keep(copy, body.boxed()).await)
     }

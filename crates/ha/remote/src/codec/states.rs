@@ -171,7 +171,7 @@ fn parse_forward_queue(queue: pb::ForwardQueue) -> ForwardState {
         is_ordered: false,
         sharing_fault: None,
         is_awaited: false,
-        may_repeat: false,
+        may_repeat: None,
         reply: None,
         queued: queue.queued,
         sent: queue.sent,

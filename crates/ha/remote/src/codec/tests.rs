@@ -221,7 +221,7 @@ fn forward_states(is_filled: bool) -> Vec<reports::facts::ForwardState> {
         drops_oldest: false,
         is_ordered: false,
         is_awaited: false,
-        may_repeat: false,
+        may_repeat: None,
         reply: None,
         backlog: 1,
         host: Some("a.test".into()),

@@ -160,6 +160,14 @@ impl StatusTable {
         })
     }
 
+    /// Returns whether the last usable Destination of a queue allows repeats. `None`: it has had none.
+    pub(crate) fn may_repeat(&self, queue: &QueueId) -> Option<bool> {
+        let (ingestor, name) = queue.split_forward_queue()?;
+        let state = self.state.read();
+        let mut queues = state.forwards.by_ingestor.get(&ingestor)?.iter();
+        queues.find(|it| it.name == name)?.may_repeat
+    }
+
     /// Returns whether a new event would wait behind others, as of the queue's last report. Single events that fail
     /// hold up no other.
     pub(crate) fn is_queue_held_up(&self, ingestor: &IngestorUid, destination: &str) -> bool {

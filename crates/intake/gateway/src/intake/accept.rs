@@ -24,7 +24,7 @@ use crate::{
     intake::Intake,
     request::{self, PendingRequest, certificates, random_uuid},
 };
-use base::{Event, Millis, RecordId, blocking::run_blocking_if, new_event};
+use base::{Event, Millis, blocking::run_blocking_if, new_event};
 use decide::body;
 use endpoint::{
     encoding, handshake,
@@ -33,7 +33,7 @@ use endpoint::{
     problem::{Kind, Problem},
     routes::{Route, Spec, State, location},
 };
-use journal::{AppendError, OutcomeKind, port::Log};
+use journal::{AppendError, OutcomeKind};
 use ops::telemetry::context;
 use verify::{Accepted, Rejected, Rejection, sign::payload_digest};
 
@@ -150,11 +150,7 @@ impl Intake {
                 Box::pin(waiting).await.map_err(|why| why.problem(after))?;
             }
         } else if let Some(seconds) = preferred_seconds {
-            let record = match &stored.delivered.outcome {
-                StoreOutcome::Stored(record, _) => *record,
-                StoreOutcome::Repeated(earlier) => earlier.record,
-            };
-            self.wait_until_processed(&mut answer, namespace, (journal, record), seconds)
+            self.wait_until_processed(&mut answer, namespace, stored, seconds)
                 .await;
         }
         Ok(answer)
@@ -383,7 +379,7 @@ impl Intake {
         &self,
         answer: &mut Answer,
         namespace: &str,
-        (journal, record): (&dyn Log, RecordId),
+        stored: &Stored,
         seconds: u64,
     ) {
         let Some(_permit) = self.limits.wait_permits.try_take_in(namespace, 1) else {
@@ -391,7 +387,7 @@ impl Intake {
         };
         answer.wait_seconds = Some(seconds);
         let ended = tokio::select! {
-            ended = journal.ended(record) => ended,
+            ended = stored.outcome() => ended,
             () = tokio::time::sleep(Duration::from_secs(seconds)) => None,
             () = self.draining.cancelled() => None,
         };

@@ -103,7 +103,10 @@ impl Intake {
             return Err(NotStored::OnOneVolume(not_delivered_problem(String::new())));
         }
         let turn = self.promises.turn_of(submission.verified.key()).await;
-        let stored = self.store_locally_in_order(submission).await?;
+        let mut stored = self.store_locally_in_order(submission).await?;
+        if submission.verified.wait_seconds.is_some() {
+            stored.await_outcome_from_now();
+        }
         let delivered = &stored.delivered;
         let (position, is_repeat) = (delivered.first_record.position, delivered.is_repeat);
         if !is_repeat {
@@ -128,7 +131,10 @@ impl Intake {
         };
         match self.make_safe(ring, held).await {
             Ok(answer) => {
-                self.promises.note_promised(position);
+                // Its copy for `response.after` may still wait, and the Ingestor may lose that field.
+                if answer != LocalAnswer::Finished || delivered.awaited_copy.is_none() {
+                    self.promises.note_promised(position);
+                }
                 self.metrics.count_local_answer(answer);
                 Ok(stored)
             }
@@ -144,8 +150,7 @@ impl Intake {
     /// Returns why the event may be acknowledged, or why it has got no second copy.
     async fn make_safe(&self, ring: &Arc<Ring>, held: Held<'_>) -> Result<LocalAnswer, String> {
         let deadline = self.clock.instant() + FINISH_WITHIN;
-        let reading = timeout(FINISH_WITHIN, self.read_outputs(held.submission)).await;
-        let outputs = reading.unwrap_or_else(|_| Err("the API server is slow".to_owned()));
+        let outputs = self.read_outputs(held.submission, deadline).await;
         if outputs.as_ref().is_ok_and(|it| it.forbid_repeats) && !planted!(CopiesCommand) {
             return Ok(LocalAnswer::Exempt);
         }

@@ -53,15 +53,15 @@ impl RingOwner {
             verified: &VerifiedRequest::of_second_copy(&copy),
             began_at: intake.clock.instant(),
         });
-        // The body needs no reservation of memory, because the ring's server holds its own.
-        copy.event.body = body.await?;
+        let (body, memory) = body.await?;
+        copy.event.body = body;
         let waits = if may_be_ordered(&intake.local, &spec) {
             intake.prepare_for_ordered_copy(copy.event.accepted_at)
         } else {
             Waits::default()
         };
         let storing = async move {
-            let _writes = (ring_write, open_write);
+            let _held = (ring_write, open_write, memory);
             wait(waits.before_write).await;
             let submission = Submission {
                 route: &route,
@@ -73,7 +73,9 @@ impl RingOwner {
             wait(waits.before_answer).await;
             match result {
                 Ok(stored) if stored.delivered.is_repeat => Ok(()),
-                Ok(_) => {
+                Ok(stored) => {
+                    let position = stored.delivered.first_record.position;
+                    intake.promises.note_second_copy(position);
                     intake.metrics.count_local_event(LocalReason::SecondCopy);
                     Ok(())
                 }

@@ -63,7 +63,9 @@ impl OpenJournal {
         };
         let state = self.statuses.facts(&ingestor).unwrap_or_default();
         let entry = state.entries().find(|it| it.name == name);
-        entry.is_some_and(|it| !it.is_awaited && (it.may_repeat || is_withheld(&letter.event)))
+        entry.is_some_and(|it| {
+            !it.is_awaited && (it.may_repeat == Some(true) || is_withheld(&letter.event))
+        })
     }
 
     /// Reprocesses the dead letters of a repeated delivery by the Ingestor's present rules, since senders repeat

@@ -11,6 +11,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures::{
+    FutureExt as _,
+    future::{BoxFuture, Shared},
+};
 use tokio::time::sleep;
 
 use super::{
@@ -29,7 +33,7 @@ use endpoint::{
     replay::Changed,
     routes::{Route, Spec, State},
 };
-use journal::AppendError;
+use journal::{AppendError, EarlierDelivery, EventOutcome};
 use outbound::forward::{EntryOrder, IngestorTable as _};
 
 /// Time for which a request waits if the store stalls, the ring's part included. GitHub waits 10 s for the answer.
@@ -67,6 +71,28 @@ pub(super) enum Reach {
 pub(super) struct Stored {
     pub(super) delivered: Delivered,
     pub(super) journal: Arc<OpenJournal>,
+    /// Set if the wait for the outcome has begun before the gate.
+    ending: Option<Shared<BoxFuture<'static, Option<EventOutcome>>>>,
+}
+
+impl Stored {
+    /// Only those who wait already when an event is processed learn the name of its Observation.
+    pub(super) fn await_outcome_from_now(&mut self) {
+        let ending = self.outcome().shared();
+        let _registered = ending.clone().now_or_never();
+        self.ending = Some(ending);
+    }
+
+    /// Waits until a core has processed the event. `None`: the journal has forgotten the outcome.
+    pub(super) fn outcome(&self) -> BoxFuture<'static, Option<EventOutcome>> {
+        if let Some(ending) = &self.ending {
+            return ending.clone().boxed();
+        }
+        let (StoreOutcome::Stored(record, _)
+        | StoreOutcome::Repeated(EarlierDelivery { record, .. })) = self.delivered.outcome;
+        let log = Arc::clone(&self.journal.log);
+        async move { log.ended(record).await }.boxed()
+    }
 }
 
 pub(super) enum NotStored {
@@ -145,7 +171,10 @@ impl Intake {
         reach: Reach,
         memory: &mut Option<BodyMemory>,
     ) -> Result<Stored, NotStored> {
-        match self.repeat_in_other_journal(submission, reach).await {
+        match self
+            .repeat_in_other_journal(submission, reach, memory)
+            .await
+        {
             Some(result) => result,
             None => self.store_in_own_journal(submission, reach, memory).await,
         }
@@ -196,6 +225,7 @@ impl Intake {
         self: &Arc<Self>,
         submission: Submission<'_>,
         reach: Reach,
+        memory: &mut Option<BodyMemory>,
     ) -> Option<Result<Stored, NotStored>> {
         // Only the ring and the regions keep a repeat here because of an earlier delivery.
         if self.ring.get().is_none() && submission.route.endpoint.placement.is_none() {
@@ -216,12 +246,10 @@ impl Intake {
             ..submission
         };
         let result = match self.gate().filter(|_| other.id == self.local.id) {
-            Some(ring) => Box::pin(self.store_behind_gate(ring, repeat, None)).await,
+            Some(ring) => Box::pin(self.store_behind_gate(ring, repeat, memory.take())).await,
             None => self.append(&other, repeat, reach, &mut None).await,
         };
         match result {
-            // The store is back, and makes it as safe as a second copy would.
-            Err(NotStored::OnOneVolume(_)) if self.choice.accepts_into_store() => None,
             Err(NotStored::Conflict) if may_be_new => None,
             Err(NotStored::Moved | NotStored::Refused(_)) => None,
             result => Some(result),
@@ -292,7 +320,11 @@ impl Intake {
                     self.set_quota_full(route, false);
                 }
                 let journal = Arc::clone(journal);
-                Ok(Stored { delivered, journal })
+                Ok(Stored {
+                    delivered,
+                    journal,
+                    ending: None,
+                })
             }
             Err(AppendError::Conflict(_)) => Err(NotStored::Conflict),
             Err(error) => Err(NotStored::Refused(

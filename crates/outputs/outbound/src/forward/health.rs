@@ -86,8 +86,8 @@ pub(super) struct QueueHealth {
     /// True if events have waited for `rateLimit` at this gateway within the last half minute.
     pub(super) was_rate_limited: bool,
     pub(super) is_namespace_deleted: bool,
-    /// True if the last usable Destination allows a request to be repeated.
-    pub(super) may_repeat: bool,
+    /// Whether the last usable Destination allows a request to be repeated.
+    pub(super) may_repeat: Option<bool>,
     message_changed_at: Millis,
 }
 

@@ -9,6 +9,7 @@ use crate::ring::copy::MAX_AGE;
 enum Conduct {
     Keeps,
     IsFull,
+    IsSlow,
     Hangs,
     /// Each copy is under way for this long before it reaches the gateway.
     IsBehind(Duration),
@@ -55,10 +56,12 @@ impl RingHost for Gateway {
         body: CopyBody<'a>,
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            copy.event.body = body.await?;
+            let (body, _memory) = body.await?;
+            copy.event.body = body;
             self.asked.lock().push((self.name, copy));
             match self.conduct {
                 Conduct::IsFull => Err("it is full".to_owned()),
+                Conduct::IsSlow => sleep(Duration::from_millis(500)).map(Ok).await,
                 Conduct::Hangs => std::future::pending().await,
                 Conduct::Keeps | Conduct::IsBehind(_) | Conduct::Breaks => Ok(()),
             }
@@ -79,7 +82,8 @@ impl Dialer for Links {
                 match Some(conduct).filter(|_| is_copy) {
                     Some(Conduct::IsBehind(delay)) => sleep(delay).await,
                     Some(Conduct::Breaks) => return Err(broken_connection()),
-                    Some(Conduct::Keeps | Conduct::IsFull | Conduct::Hangs) | None => {}
+                    Some(Conduct::Keeps | Conduct::IsFull | Conduct::IsSlow | Conduct::Hangs)
+                    | None => {}
                 }
                 Ok(routes.oneshot(request).await.unwrap())
             }
@@ -224,4 +228,13 @@ async fn only_an_ordered_event_waits_until_a_copy_on_a_broken_connection_is_too_
             .unwrap();
         assert_eq!(began_at.elapsed(), wait);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_copies_of_one_team_take_turns() {
+    let (caller, _) = start(&[("far", "b", Conduct::IsSlow)]).await;
+    let (copy, began_at) = (copy("id", None, 25 << 20), Instant::now());
+    let results = join_all([(); 3].map(|()| caller.keep(&copy, false))).await;
+    assert_eq!(results, [Ok(()), Ok(()), Ok(())]);
+    assert_eq!(began_at.elapsed(), Duration::from_millis(1_500));
 }

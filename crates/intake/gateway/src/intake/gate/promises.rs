@@ -68,6 +68,10 @@ impl Promises {
         }
     }
 
+    pub(in crate::intake) fn note_second_copy(&self, position: Position) {
+        self.events.lock().known_from.get_or_insert(position);
+    }
+
     pub(super) fn note_promised(&self, position: Position) {
         self.events.lock().unpromised.remove(&position);
     }

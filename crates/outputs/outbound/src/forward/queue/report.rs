@@ -73,7 +73,7 @@ impl QueueTask {
             let mut health = self.queue.link.health.lock();
             if let Route::Open(receiver) = &self.routes.route {
                 health.host = Some(receiver.host());
-                health.may_repeat = !receiver.sends_once();
+                health.may_repeat = Some(!receiver.sends_once());
             }
             health.destination_generation = self.routes.destination_generation;
             // An ordered queue tries its events in another order than the journal has them.
