@@ -45,6 +45,10 @@ const SHUTDOWN_GRACE: Duration = Duration::from_secs(1);
 /// Interval and timeout of pings to a peer. A peer that vanishes silently is noticed within twice this time.
 const KEEP_ALIVE: Duration = Duration::from_secs(10);
 
+/// Number of calls that a peer may give up before this process has read them. With hyper's 20, a pause of two seconds
+/// would end the connection with all its other calls. Peers have certificates, so they are no flood.
+const MAX_PENDING_RESETS: usize = 4_096;
+
 with_defaults! {
     /// Limits of the resources that connecting cores and gateways may use.
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -139,6 +143,7 @@ pub fn serve_changing(
     let server = Server::builder()
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE))
+        .http2_max_pending_accept_reset_streams(Some(MAX_PENDING_RESETS))
         .add_routes(routes);
     let incoming = stream::poll_fn(move |context| connections.poll_recv(context));
     let incoming = incoming.map(Ok::<_, Infallible>);
