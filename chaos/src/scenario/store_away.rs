@@ -225,7 +225,8 @@ pub(super) async fn store_away(options: &Options) -> Result<Figures> {
     world.figures.goal(SENDERS_WAIT, "ms", Bar::max(4_000.0));
     drop(ledger);
     world.figures.goal(WAIT_ONCE_KNOWN, "ms", Bar::p99(1_000.0));
-    world.figures.goal(ARRIVE_TWICE, "%", Bar::max(1.0));
+    // The writes that stall at its start succeed later, so this share depends on the outage's length.
+    world.figures.goal(ARRIVE_TWICE, "%", Bar::NONE);
     world.figures.goal(TWICE_ONCE_KNOWN, "%", Bar::max(1.0));
     Ok(world.figures)
 }
