@@ -9,6 +9,9 @@ certificate.sh tls "DNS:s3.storage.svc,DNS:$CLUSTER.s3.example.com"
 weed=$(realpath "$LAB/bin/weed")
 # SeaweedFS leaves sockets there.
 mount -t tmpfs none /tmp
+# That hides a lab below /tmp. SeaweedFS looks for free space by this folder's full path, and would find none.
+mkdir -p "$PWD"
+mount --no-canonicalize --bind . "$PWD"
 
 filer() { # method path flags…
     curl --silent --fail --max-time 30 --output /dev/null --request "$1" "http://$STORE_IP:8888/buckets/$2" "${@:3}"
