@@ -154,7 +154,7 @@ spec:
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: "{{`{{ $labels.pod }} can't put events into the store, so it keeps new ones only on its volume, or refuses them.`}}"
+            summary: "{{`{{ $labels.pod }} can't put events into the store, so it keeps new ones in its local journal, or refuses them.`}}"
             runbook_url: {{ $rules.runbookUrl }}#zenfabricstoreunavailable
         - alert: ZenFabricStoreLeft
           expr: max by (url) (zen_fabric_store_left{ {{- $here -}} }) > 0
