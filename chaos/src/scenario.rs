@@ -104,7 +104,7 @@ pub const ALL: &[Scenario] = scenarios! {
     "gateway-loss" store::gateway_loss:
         "With a store, gateways that are lost with their disks or freeze lose no event, and order and rate limit hold"
     "store-away" store_away::store_away:
-        "While the store is away, every sender gets 2xx within 4 s, at most 1 % of the events arrive twice, and no journal moves"
+        "While the store is away, every sender gets 2xx within 4 s, at most 1 % of the events arrive twice once that is known, and no journal moves"
     "ring" ring::ring:
         "A delivery that reaches all gateways arrives once, and a killed, frozen or retiring gateway causes no refusal or loss"
     "ring-loss" store::gateway_loss_with_ring:
