@@ -136,6 +136,11 @@ async fn a_retry_sends_one_dead_letter_and_settles_its_twin() {
     for number in &sent[1..] {
         until_states(&fleet, *number, &["cancelled"]).await;
     }
+    for gateway in &fleet.gateways {
+        gateway
+            .until_metric("zen_fabric_store_local_waiting 0")
+            .await;
+    }
     assert_eq!(fleet.service.requests(), 4);
     let listed = run(&fleet, "get events").await.ok();
     assert_eq!(listed.matches("twin retried").count(), 4, "{listed}");

@@ -43,7 +43,7 @@ pub struct StoreStatus {
     pub warnings: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub set_aside: Vec<SetAsideCache>,
-    /// Events and unreplayed dead letters in the gateway's local journal.
+    /// Events in the gateway's local journal, and its dead letters that nobody has retried or cancelled.
     pub local_waiting: u64,
     /// `None`: the gateway runs 0.7.0, which makes no second copies, or the reader is a team.
     #[serde(skip_serializing_if = "Option::is_none", default)]

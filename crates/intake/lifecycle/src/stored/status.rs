@@ -71,18 +71,21 @@ impl StoredJournals {
         let local = Arc::clone(&self.neighbours.local.wal);
         registry.register(Box::new(PullingGauge::new(
             "store_local_waiting",
-            "Waiting events and unreplayed dead letters in the local journal, which would be lost with the gateway's disk",
+            "Waiting events in the local journal, and its dead letters that nobody has retried or cancelled",
             Box::new(move || to_f64(local_waiting(&local))),
         )?))
     }
 }
 
-/// Counts what would be lost with the local journal.
+/// Counts what would be lost with the local journal. A retry cancels the twin of a second copy, which is no loss.
 fn local_waiting(local: &Wal) -> u64 {
     let stats = local.stats();
     let queues = (stats.letters > 0).then(|| local.forward_queues());
     let letters = queues.iter().flat_map(|it| it.letter_counts());
-    stats.backlog + letters.map(|(_, it)| it.unreplayed).sum::<u64>()
+    stats.backlog
+        + letters
+            .map(|(_, it)| it.unhandled + it.expired)
+            .sum::<u64>()
 }
 
 fn journal_status(journal: store::JournalStatus) -> JournalStatus {
