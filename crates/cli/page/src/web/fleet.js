@@ -54,7 +54,10 @@ const drawVerdict = ({ buckets, cores, store }) => {
   const copies = store?.secondCopies;
   if (copies?.state === 'Made' && copies.peers.every(peer => peer.problem)) {
     return notice(
-      { colour: copies.peers.length ? 'red' : 'amber', title: `No gateway would take second copies of ${gatewayName()}` },
+      {
+        colour: copies.peers.length ? 'red' : 'amber',
+        title: `No gateway would take second copies of ${gatewayName()}`,
+      },
       remark('Without the store, its undelivered events get 503. ', code('zen-fabric check'), ' says why.'),
     );
   }
