@@ -18,8 +18,27 @@ use base::planted;
 use endpoint::problem::Problem;
 use region::ring::{CopyBody, SecondCopy};
 
+/// Room in the local journal below which a gateway offers to take no copies: that of an event of the default limit.
+const MIN_ROOM_BYTES: u64 = 1 << 20;
+
 impl RingOwner {
-    pub(super) fn check_takes_copies(&self) -> Result<(), &'static str> {
+    /// Readiness must not decide this: a slow store takes it from all gateways at once, just when copies are needed.
+    pub(super) fn check_offers_copies(&self) -> Result<(), String> {
+        self.check_takes_copies()?;
+        if !self.intake.routes.load().is_synced() {
+            return Err("it hasn't read the Ingestors yet".to_owned());
+        }
+        let stats = self.intake.local.log.stats();
+        match stats.unavailable {
+            Some(why) => Err(format!("its local journal takes no events: {why}")),
+            None if stats.room_bytes < MIN_ROOM_BYTES => {
+                Err("its local journal is full".to_owned())
+            }
+            None => Ok(()),
+        }
+    }
+
+    fn check_takes_copies(&self) -> Result<(), &'static str> {
         if self.is_leaving() && !planted!(RetiredGatewayKeepsCopy) {
             return Err("it is stopping or retired");
         }

@@ -15,7 +15,7 @@ use super::{
     store::{NotStored, Reach, Stored, Submission, open_spec},
 };
 use crate::{answer::Answer, journals::OpenJournal};
-use base::{LogId, permits::PermitRules, planted};
+use base::{LogId, permits::PermitRules};
 use endpoint::{problem::Problem, routes::Route};
 use ops::ready::Readiness;
 use region::ring::{
@@ -34,7 +34,10 @@ pub(crate) struct RingOwner {
 impl RingHost for RingOwner {
     fn membership(&self) -> Result<LogId, String> {
         let journal = self.accepting_journal()?;
-        self.check_readiness().map(|()| journal.id)
+        match self.readiness.failing_checks().first() {
+            Some((check, _)) => Err(format!("its readiness check `{check}` fails")),
+            None => Ok(journal.id),
+        }
     }
 
     fn is_stalled(&self) -> Option<bool> {
@@ -59,13 +62,7 @@ impl RingHost for RingOwner {
     }
 
     fn copy_problem(&self) -> Option<String> {
-        let problem = self.check_takes_copies().err().map(str::to_owned);
-        let is_judged = problem.is_some() || planted!(RetiredGatewayKeepsCopy);
-        if is_judged {
-            problem
-        } else {
-            self.check_readiness().err()
-        }
+        self.check_offers_copies().err()
     }
 
     fn keep<'a>(
@@ -80,13 +77,6 @@ impl RingHost for RingOwner {
 impl RingOwner {
     pub(super) fn is_leaving(&self) -> bool {
         self.terminating.is_cancelled() || self.intake.draining.is_cancelled()
-    }
-
-    fn check_readiness(&self) -> Result<(), String> {
-        match self.readiness.failing_checks().first() {
-            Some((check, _)) => Err(format!("its readiness check `{check}` fails")),
-            None => Ok(()),
-        }
     }
 
     fn accepting_journal(&self) -> Result<Arc<OpenJournal>, &'static str> {

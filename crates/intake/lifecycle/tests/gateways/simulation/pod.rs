@@ -76,7 +76,7 @@ pub(super) struct Pod {
     pub(super) stored: Arc<StoredJournals>,
     pub(super) choice: Arc<JournalChoice>,
     ports: Arc<MemoryPorts>,
-    readiness: Readiness,
+    pub(super) readiness: Readiness,
     registry: Registry,
     /// Has only the metrics of the ring, so that they are quick to read.
     ring_registry: Registry,

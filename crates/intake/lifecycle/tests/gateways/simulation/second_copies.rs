@@ -59,6 +59,7 @@ enum Scene {
     PowerCutWithoutId,
     PowerCutWithLargestBody,
     FullPeer,
+    UnreadyPeers,
     RetiredPeer,
     RetiringPeer,
     OtherOutputs,
@@ -92,6 +93,7 @@ impl Scene {
             Self::PowerCutWithoutId => keepers::power_cut(fleet, SMALL, true).await,
             Self::PowerCutWithLargestBody => keepers::largest_body(fleet).await,
             Self::FullPeer => keepers::full_peer(fleet).await,
+            Self::UnreadyPeers => keepers::unready_peers(fleet).await,
             Self::RetiredPeer => keepers::retired_peer(fleet).await,
             Self::RetiringPeer => keepers::retiring_peer(fleet).await,
             Self::OtherOutputs => keepers::other_outputs(fleet).await,
@@ -254,6 +256,7 @@ fn a_copy_goes_to_a_gateway_that_can_keep_it() {
     use Scene::*;
     assert_rules_hold(&[
         FullPeer,
+        UnreadyPeers,
         RetiredPeer,
         RetiringPeer,
         OtherOutputs,

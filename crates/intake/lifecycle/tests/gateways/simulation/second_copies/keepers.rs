@@ -73,6 +73,19 @@ pub(super) async fn full_peer(fleet: &Fleet) -> Verdict {
     lose_and_judge(fleet, &[CALLER]).await
 }
 
+/// With a slow store, all gateways are unready for a moment whenever their leases come back.
+pub(super) async fn unready_peers(fleet: &Fleet) -> Verdict {
+    stop_services_and_store(fleet).await?;
+    let checks = [0, 1].map(|index| fleet.pod(index).readiness.gate("slow store"));
+    sleep(NEWS_TAKE).await;
+    send_many(fleet, CALLER, HOOK).await;
+    for check in checks {
+        check.open();
+    }
+    require_none_refused(fleet)?;
+    lose_and_judge(fleet, &[CALLER]).await
+}
+
 /// The operator has seen that the retired gateway is empty, and deletes its volume later.
 pub(super) async fn retired_peer(fleet: &Fleet) -> Verdict {
     let retired = fleet.pod(2);
