@@ -50,21 +50,11 @@ impl ForwardFacts {
         !self.are_ingestors_listed || self.unseen.contains_key(ingestor)
     }
 
-    /// Puts the queues' states in the place of an Ingestor's `entries`, and adds removed entries that are still reported.
+    /// Adds the queues' states to an Ingestor's `entries`, and appends removed entries that are still reported.
     pub(super) fn fill_in(&self, ingestor: &IngestorUid, entries: &mut Vec<ForwardState>) {
         for state in self.by_ingestor.get(ingestor).into_iter().flatten() {
             match entries.iter_mut().find(|entry| entry.name == state.name) {
-                Some(entry) => {
-                    let configured = std::mem::replace(entry, state.clone());
-                    entry.is_awaited = configured.is_awaited;
-                    let mistake = configured.recent_problem;
-                    // A mistake in an expression explains its failures better than they do.
-                    let is_explained =
-                        |it: &ForwardProblem| it.reason == Reason::ExpressionErrors.as_str();
-                    if mistake.is_some() && state.recent_problem.as_ref().is_none_or(is_explained) {
-                        entry.recent_problem = mistake;
-                    }
-                }
+                Some(entry) => *entry = with_report(std::mem::take(entry), state.clone()),
                 None => entries.push(ForwardState {
                     is_removed: true,
                     ..state.clone()
@@ -84,6 +74,43 @@ impl ForwardFacts {
 
     pub(super) fn destinations_with_orphans(&self) -> impl Iterator<Item = &DestinationUid> {
         self.orphans_by_destination.keys()
+    }
+}
+
+/// Joins the settings of an entry with the report of its queue, which has none of them. It names every field, so that
+/// a new one can't be forgotten: a move that misses `drops_oldest` loses events.
+fn with_report(entry: ForwardState, report: ForwardState) -> ForwardState {
+    // A mistake in an expression explains its failures better than they do.
+    let is_explained = |it: &ForwardProblem| it.reason == Reason::ExpressionErrors.as_str();
+    let mistake = entry
+        .recent_problem
+        .filter(|_| report.recent_problem.as_ref().is_none_or(is_explained));
+    ForwardState {
+        name: entry.name,
+        is_removed: entry.is_removed,
+        drops_oldest: entry.drops_oldest,
+        is_awaited: entry.is_awaited,
+        reply: entry.reply,
+        is_ordered: entry.is_ordered,
+        sharing_fault: entry.sharing_fault,
+        recent_problem: mistake.or(report.recent_problem),
+        may_repeat: report.may_repeat,
+        queued: report.queued,
+        sent: report.sent,
+        dead_lettered: report.dead_lettered,
+        damaged: report.damaged,
+        dropped: report.dropped,
+        backlog: report.backlog,
+        discarded_dead_letters: report.discarded_dead_letters,
+        destination_generation: report.destination_generation,
+        host: report.host,
+        failure: report.failure,
+        failing_events: report.failing_events,
+        breaking_event: report.breaking_event,
+        waiting_since: report.waiting_since,
+        letters: report.letters,
+        last_letter_reason: report.last_letter_reason,
+        behind_since: report.behind_since,
     }
 }
 
@@ -332,5 +359,40 @@ impl IngestorTable for StatusTable {
         if !problems.get(queue).is_some_and(stays) {
             problems.insert(queue.clone(), (now, problem));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_entry_keeps_its_settings_when_its_queue_reports() {
+        let entry = ForwardState {
+            name: "billing".to_owned(),
+            drops_oldest: true,
+            is_awaited: true,
+            reply: Some(ReplyMode::WithFallback),
+            is_ordered: true,
+            sharing_fault: Some("why"),
+            ..ForwardState::default()
+        };
+        let report = ForwardState {
+            name: entry.name.clone(),
+            backlog: 7,
+            ..ForwardState::default()
+        };
+        let ingestor = IngestorUid("hook".into());
+        let mut facts = ForwardFacts::default();
+        facts.by_ingestor.insert(ingestor.clone(), vec![report]);
+        let mut entries = vec![entry.clone()];
+        facts.fill_in(&ingestor, &mut entries);
+        assert_eq!(
+            entries,
+            [ForwardState {
+                backlog: 7,
+                ..entry
+            }]
+        );
     }
 }

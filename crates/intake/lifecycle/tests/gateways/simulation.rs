@@ -15,6 +15,7 @@
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
 //! | `second_copies`, `ring_copies` | scenes in which the store is away and a volume is lost, and the way of a second copy |
 //! | `absence` | a gateway that stays away for long |
+//! | `dropping` | moves into a queue with `whenFull: DropOldest` |
 //! | `ring_compression` | bodies that one gateway compresses for the journal of another |
 //! | `fallbacks` | the reasons for which an event stays at the gateway that has received it |
 //! | `shards` | endpoints that each have a few of the gateways, while those come and go |
@@ -34,6 +35,7 @@ mod cluster;
 mod commands;
 mod core;
 mod cost;
+mod dropping;
 mod episodes;
 mod fallbacks;
 mod fleet;

@@ -191,6 +191,12 @@ impl Cluster {
         self.change(key, "/spec/output/destinations", entries);
     }
 
+    pub(super) fn let_drop_oldest(&self, ingestor: &str) {
+        let entry = json!({ "name": SERVICE, "whenFull": "DropOldest" });
+        let key = key("ingestors", BANK, ingestor);
+        self.change(key, "/spec/output/destinations/0", entry);
+    }
+
     /// Returns whether the events of one of the bank's Ingestors must run only once.
     pub(super) fn takes_commands(&self, ingestor: &str) -> bool {
         let last = if ingestor == SHARED { STEADY } else { ingestor };
