@@ -1,6 +1,6 @@
 //! Serves the other gateways of the ring: answers their probes, and stores the events that this one owns or keeps.
 
-use std::{iter, sync::Arc};
+use std::{iter, sync::Arc, time::Duration};
 
 use futures::{
     FutureExt as _, StreamExt as _,
@@ -22,13 +22,23 @@ use crate::{
     },
     server::{TOO_LATE, Uptime, malformed, receive_body},
 };
-use base::{permits::Receipt, planted, pool::FairPool, tasks::Tasks};
+use base::{
+    permits::Receipt,
+    planted,
+    pool::{FairPool, Permit},
+    tasks::Tasks,
+};
 
 /// Number of outcomes in one message, which then has less than 1 MiB.
 const MAX_OUTCOMES: usize = 1_024;
 
 /// Number of messages with outcomes that wait for a caller. With more, its stream isn't read.
 const MAX_UNSENT_MESSAGES: usize = 4;
+
+/// Memory for the first pieces of copies that wait for room. Nothing else limits the calls of a connection.
+const MAX_WAITING_BYTES: u32 = 32 * 1_024 * 1_024;
+
+const NO_ROOM: &str = "too many events come at once";
 
 #[derive(Clone)]
 struct RingService(Arc<Shared>);
@@ -39,8 +49,38 @@ struct Shared {
     process: u64,
     host: Arc<dyn RingHost>,
     uptime: Uptime,
-    incoming_bytes: FairPool,
+    memory: Memory,
     tasks: Tasks,
+}
+
+/// The memory for the events of other gateways.
+struct Memory {
+    incoming: FairPool,
+    waiting: FairPool,
+}
+
+impl Memory {
+    fn new() -> Self {
+        Self {
+            incoming: FairPool::new(MAX_PENDING_BYTES),
+            waiting: FairPool::new(MAX_WAITING_BYTES),
+        }
+    }
+
+    /// Reserves `size` bytes for a copy of which `arrived` are in memory already. `None`: it must be refused.
+    async fn reserve(
+        &self,
+        namespace: &str,
+        (size, arrived): (u32, u32),
+        patience: Duration,
+    ) -> Option<Permit> {
+        let team = self.incoming.member_in(namespace);
+        if let Some(permit) = team.try_take(size) {
+            return Some(permit);
+        }
+        let _waiting = self.waiting.try_take_in(namespace, arrived)?;
+        timeout(patience, team.take(size)).await.ok()
+    }
 }
 
 pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
@@ -50,7 +90,7 @@ pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
         process: ring.process,
         host,
         uptime: Uptime::start(&ring.clock),
-        incoming_bytes: FairPool::new(MAX_PENDING_BYTES),
+        memory: Memory::new(),
         tasks: ring.tasks.clone(),
     }));
     let calls = RingServer::new(service.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
@@ -67,9 +107,9 @@ impl Shared {
         if self.is_too_late(served) {
             return OwnerOutcome::Refused(TOO_LATE.to_owned());
         }
-        let reservation = (self.incoming_bytes).try_take_in(&event.namespace, event.size());
+        let reservation = (self.memory.incoming).try_take_in(&event.namespace, event.size());
         let Some(_reservation) = reservation else {
-            return OwnerOutcome::Refused("too many events come at once".to_owned());
+            return OwnerOutcome::Refused(NO_ROOM.to_owned());
         };
         self.host.store(event).await
     }
@@ -83,9 +123,10 @@ impl Shared {
         let head = first.head.ok_or(Malformed("a copy begins with its head"))?;
         let (served, length) = (head.served, codec::body_length(&head)?);
         let copy = SecondCopy::from_head(head)?;
-        let size = length + copy.event.headers.packed_len() + CALL_OVERHEAD;
-        let size = u32::try_from(size).unwrap_or(u32::MAX);
-        let team = self.incoming_bytes.member_in(&copy.namespace);
+        let overhead = copy.event.headers.packed_len() + CALL_OVERHEAD;
+        let size_with = |body: usize| u32::try_from(body + overhead).unwrap_or(u32::MAX);
+        let sizes = (size_with(length), size_with(first.body.len()));
+        let namespace = copy.namespace.clone();
         // The age is checked after the host has registered the write, so that no pause can lie between the two.
         let body = async {
             if self.is_too_late(served) && !planted!(KeepsLateCopy) {
@@ -93,8 +134,8 @@ impl Shared {
             }
             // Large copies take turns, within half of their time. A small one is better off at the next gateway.
             let for_room = copy::time_limit(length).saturating_sub(copy::MAX_AGE) / 2;
-            let memory = timeout(for_room, team.take(size)).await;
-            let memory = memory.or(Err("too many events come at once"))?;
+            let memory = self.memory.reserve(&namespace, sizes, for_room).await;
+            let memory = memory.ok_or(NO_ROOM)?;
             let receiving = receive_body(first.body, length, &mut others);
             let received = timeout(copy::time_limit(length), receiving).await;
             let body = received.or(Err(TOO_LATE))?;
@@ -217,5 +258,37 @@ impl pb::ring_stream_server::RingStream for RingService {
         });
         let responses = stream::poll_fn(move |context| outcomes.poll_recv(context));
         Ok(Response::new(responses.map(Ok).boxed()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn copies_that_wait_for_room_have_a_limit_in_bytes_and_leave_some_to_other_teams() {
+        const FIRST_PIECE: u32 = 256 << 10;
+        let memory = Memory::new();
+        let all = memory.incoming.try_take_in("other", MAX_PENDING_BYTES);
+        let reserve = |team: &'static str| {
+            let sizes = (1 << 20, FIRST_PIECE);
+            Box::pin(memory.reserve(team, sizes, Duration::from_secs(1)))
+        };
+        let mut waiting = Vec::new();
+        for _ in 0..1_000 {
+            let mut copy = reserve("shop");
+            match (&mut copy).now_or_never() {
+                Some(permit) => assert!(permit.is_none()),
+                None => waiting.push(copy),
+            }
+        }
+        assert_eq!(waiting.len() as u32 * FIRST_PIECE, MAX_WAITING_BYTES / 2);
+
+        let mut of_bank = reserve("bank");
+        assert!((&mut of_bank).now_or_never().is_none());
+        drop(all);
+        assert!(of_bank.await.is_some());
+        drop(waiting);
+        assert_eq!((memory.waiting.held(), memory.incoming.held()), (0, 0));
     }
 }
