@@ -95,22 +95,14 @@ impl ReplyCounters {
     }
 }
 
-fn register_local_events(
-    registry: &Registry,
-) -> prometheus::Result<BTreeMap<LocalReason, IntCounter>> {
-    let help = "Events that a gateway with a store has given to its local journal, by the reason";
-    let counters = Registrar(registry).counters("gateway_local_events_total", help, "reason")?;
-    let with_counter = |why: LocalReason| (why, counters.with_label_values(&[why.label()]));
-    Ok(LocalReason::ALL.map(with_counter).into())
-}
-
-fn register_local_answers(
-    registry: &Registry,
-) -> prometheus::Result<BTreeMap<LocalAnswer, IntCounter>> {
-    let help = "Answers for events that only the local journal had although there is a store, by result: finished, copied, refused or exempt";
-    let counters = Registrar(registry).counters("gateway_local_answers_total", help, "result")?;
-    let with_counter = |it: LocalAnswer| (it, counters.with_label_values(&[it.label()]));
-    Ok(LocalAnswer::ALL.map(with_counter).into())
+/// Looks up the counter of each value of a label.
+fn by_value<T: Copy + Ord>(
+    counters: &IntCounterVec,
+    values: impl IntoIterator<Item = T>,
+    label: fn(T) -> &'static str,
+) -> BTreeMap<T, IntCounter> {
+    let with_counter = |it| (it, counters.with_label_values(&[label(it)]));
+    values.into_iter().map(with_counter).collect()
 }
 
 impl Metrics {
@@ -129,6 +121,11 @@ impl Metrics {
             "Requests that no entry of auth accepted, by the first entry's reason",
             "reason",
         )?;
+        let help =
+            "Events that a gateway with a store has given to its local journal, by the reason";
+        let local_events = add.counters("gateway_local_events_total", help, "reason")?;
+        let help = "Answers for events that only the local journal had although there is a store, by result: finished, copied, refused or exempt";
+        let local_answers = add.counters("gateway_local_answers_total", help, "result")?;
         let tls = add.counters(
             "gateway_tls_reloads_total",
             "Certificate files read again, by outcome",
@@ -143,16 +140,10 @@ impl Metrics {
                 "gateway_single_copies_total",
                 "Events accepted with one copy, where spec.placement asks for two",
             )?,
-            rejected: Kind::ALL
-                .into_iter()
-                .map(|kind| (kind, rejected.with_label_values(&[kind.label()])))
-                .collect(),
-            unverified: Rejected::ALL
-                .into_iter()
-                .map(|why| (why, unverified.with_label_values(&[why.label()])))
-                .collect(),
-            local_events: register_local_events(registry)?,
-            local_answers: register_local_answers(registry)?,
+            rejected: by_value(&rejected, Kind::ALL, Kind::label),
+            unverified: by_value(&unverified, Rejected::ALL, Rejected::label),
+            local_events: by_value(&local_events, LocalReason::ALL, LocalReason::label),
+            local_answers: by_value(&local_answers, LocalAnswer::ALL, LocalAnswer::label),
             verify_seconds: add.seconds(
                 "gateway_verify_seconds",
                 "Verification of a request",
