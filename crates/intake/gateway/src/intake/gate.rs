@@ -16,8 +16,8 @@ use futures::FutureExt as _;
 use tokio::time::{sleep, timeout};
 
 use self::outputs::Outputs;
+use self::promises::PromiseState;
 pub(crate) use self::promises::Promises;
-use self::promises::Standing;
 use super::{
     Intake,
     confirm::not_delivered_problem,
@@ -113,11 +113,11 @@ impl Intake {
             self.promises.note_new(position);
         }
         drop(turn);
-        let is_settled = match self.promises.standing(position) {
-            Standing::Promised => true,
-            Standing::Unpromised => false,
+        let is_settled = match self.promises.state_of(position) {
+            PromiseState::Promised => true,
+            PromiseState::Unpromised => false,
             // A copy of an old event would only make a duplicate, and perhaps behind newer events.
-            Standing::Unknown => is_repeat && self.choice.accepts_into_store(),
+            PromiseState::Unknown => is_repeat && self.choice.accepts_into_store(),
         };
         if is_settled
             || planted!(AnswersWithoutCopy)

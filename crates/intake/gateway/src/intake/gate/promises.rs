@@ -13,8 +13,9 @@ use base::{KeyHash, Position};
 /// Most events that are remembered, which take about 2 MiB. Older ones become unknown.
 const MAX_UNPROMISED: usize = 100_000;
 
+/// Whether an event of the local journal has earned its 2xx.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum PromiseState {
     /// It has passed the gate, or is itself a second copy.
     Promised,
     /// It is at the gate, or its sender was refused.
@@ -76,14 +77,14 @@ impl Promises {
         self.events.lock().unpromised.remove(&position);
     }
 
-    pub(super) fn standing(&self, position: Position) -> Standing {
+    pub(super) fn state_of(&self, position: Position) -> PromiseState {
         let events = self.events.lock();
         if events.unpromised.contains(&position) {
-            Standing::Unpromised
+            PromiseState::Unpromised
         } else if events.known_from.is_some_and(|first| first <= position) {
-            Standing::Promised
+            PromiseState::Promised
         } else {
-            Standing::Unknown
+            PromiseState::Unknown
         }
     }
 }
@@ -110,21 +111,29 @@ mod tests {
     #[test]
     fn a_refused_event_never_counts_as_promised() {
         let promises = Promises::default();
-        assert_eq!(promises.standing(Position(7)), Standing::Unknown);
+        assert_eq!(promises.state_of(Position(7)), PromiseState::Unknown);
         promises.note_new(Position(10));
         promises.note_new(Position(11));
         promises.note_promised(Position(11));
-        let standings = || [7, 10, 11].map(|it| promises.standing(Position(it)));
+        let states = || [7, 10, 11].map(|it| promises.state_of(Position(it)));
         assert_eq!(
-            standings(),
-            [Standing::Unknown, Standing::Unpromised, Standing::Promised]
+            states(),
+            [
+                PromiseState::Unknown,
+                PromiseState::Unpromised,
+                PromiseState::Promised
+            ]
         );
         for position in (12..).take(MAX_UNPROMISED) {
             promises.note_new(Position(position));
         }
         assert_eq!(
-            standings(),
-            [Standing::Unknown, Standing::Unknown, Standing::Promised]
+            states(),
+            [
+                PromiseState::Unknown,
+                PromiseState::Unknown,
+                PromiseState::Promised
+            ]
         );
         assert_eq!(promises.events.lock().unpromised.len(), MAX_UNPROMISED);
     }
