@@ -113,7 +113,10 @@ const MISTAKES: &[(&str, &[&str])] = &[
         &["gateway.store.format is 2", "remove the setting"],
     ),
     ("gateway.store.interval=2s", &[".gateway.store.interval"]),
-    ("gateway.replicas=9", &["gateway.replicas", "at most 8"]),
+    (
+        "gateway.replicas=9",
+        &["gateway.replicas", "at most 8", "more CPUs", "a region"],
+    ),
     (
         "gateway.extraArgs[0]=--store-journal=one",
         &["gateway.extraArgs has --store-journal"],
@@ -140,7 +143,12 @@ const MISTAKES_WITH_AUTOSCALING: &[(&str, &[&str])] = &[
     ),
     (
         "gateway.autoscaling.maxReplicas=9",
-        &["gateway.autoscaling.maxReplicas", "at most 8"],
+        &[
+            "gateway.autoscaling.maxReplicas",
+            "at most 8",
+            "more CPUs",
+            "a region",
+        ],
     ),
     (
         "gateway.autoscaling.maxReplicas=null",

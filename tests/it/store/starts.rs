@@ -138,7 +138,7 @@ async fn a_ninth_journal_is_refused() {
     }
     is_refused(
         start(&installation, "gateway-9", &flags, &[]),
-        "--store-journal",
+        "more CPUs, and then add a region",
     )
     .await;
 }

@@ -39,6 +39,11 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- end -}}
 {{- end }}
 
+{{/* The end of the error for too many gateways. */}}
+{{- define "zen-fabric.beyondEightGateways" -}}
+a store has journals for at most 8 gateways: lower it. For more load, give each gateway more CPUs with gateway.resources.requests.cpu, and then add a region. See docs/scaling.md#beyond-eight-gateways
+{{- end }}
+
 {{/* The flags for the store. */}}
 {{- define "zen-fabric.storeArgs" -}}
 {{- $store := .Values.gateway.store -}}
@@ -90,7 +95,7 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- end -}}
 {{- $replicas := include "zen-fabric.gatewayReplicas" . | int -}}
 {{- if gt $replicas 8 -}}
-{{- fail (printf "gateway.replicas is %v, but a store has journals for at most 8 gateways: lower it" $replicas) -}}
+{{- fail (printf "gateway.replicas is %v, but %s" $replicas (include "zen-fabric.beyondEightGateways" .)) -}}
 {{- end -}}
 {{- include "zen-fabric.checkWayToStore" . -}}
 {{- else -}}
@@ -136,7 +141,7 @@ would stay on its volume. Empty if the value is null, which leaves the number to
 {{- fail "gateway.autoscaling.enabled doesn't work with gateway.store.mode drain, in which new events stay on the gateways' volumes: turn autoscaling off, and set gateway.replicas to the present number of gateways" -}}
 {{- end -}}
 {{- if gt (int $scale.maxReplicas) 8 -}}
-{{- fail (printf "gateway.autoscaling.maxReplicas is %v, but a store has journals for at most 8 gateways: lower it" $scale.maxReplicas) -}}
+{{- fail (printf "gateway.autoscaling.maxReplicas is %v, but %s" $scale.maxReplicas (include "zen-fabric.beyondEightGateways" .)) -}}
 {{- end -}}
 {{- if gt (int $scale.minReplicas) (int $scale.maxReplicas) -}}
 {{- fail "gateway.autoscaling.minReplicas is above gateway.autoscaling.maxReplicas" -}}

@@ -170,7 +170,7 @@ pub(crate) fn objection_to_creating(
     }
     (journals >= MAX_JOURNALS).then(|| {
         format!(
-            "the store has {journals} journals, and journal {name} would be one too many: give this gateway the name of an existing one with --store-journal"
+            "the store has {journals} journals, and journal {name} would be one too many: run at most {MAX_JOURNALS} gateways. For more load, give each of them more CPUs, and then add a region (docs/scaling.md#beyond-eight-gateways). If this gateway replaces one of another name, give it that name with --store-journal"
         )
     })
 }
