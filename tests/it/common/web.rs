@@ -1,6 +1,9 @@
 //! Sends HTTP requests, and examines their answers.
 
+use std::{convert::Infallible, iter::repeat_n, time::Duration};
+
 use bytes::Bytes;
+use futures::{StreamExt as _, stream};
 use http::{Request, Response};
 use http_body_util::{BodyExt as _, Full};
 use hyper::body::Incoming;
@@ -12,6 +15,21 @@ use serde_json::Value;
 use verify::sign;
 
 use crate::common::assert_matches;
+
+/// Returns a body that drips: it has a piece every 50 ms, so that it never counts as stalled.
+pub(crate) fn dripping(
+    pieces: impl Iterator<Item = &'static str> + Send + 'static,
+) -> axum::body::Body {
+    axum::body::Body::from_stream(stream::iter(pieces).then(|piece| async move {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        Ok::<_, Infallible>(piece)
+    }))
+}
+
+/// Returns a body that drips white space for two seconds, and then ends with `text`.
+pub(crate) fn late(text: &'static str) -> axum::body::Body {
+    dripping(repeat_n(" ", 40).chain([text]))
+}
 
 /// An HTTP answer with its complete body.
 #[derive(Debug)]

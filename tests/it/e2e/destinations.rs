@@ -324,6 +324,31 @@ async fn slacks_200_with_an_error_or_a_page_is_a_failure() {
 }
 
 #[tokio::test]
+async fn slacks_refusal_counts_even_if_it_is_slow_and_cut_off() {
+    let (_dir, dev) = Dev::fresh(&[]).await;
+    let slack = Receiver::new();
+    let cut_off = r#"{"ok":false,"err"#;
+    slack
+        .recorder
+        .answer_with(move |_| common::web::late(cut_off));
+    create_secret(&dev, "chat", &slack.url).await;
+    let spec = json!({ "slack": { "secretRef": { "name": "chat" } }, "every": "2s" });
+    create(&dev, "chat", spec).await;
+    let is_refused = |status: &DestinationStatus| {
+        let mut conditions = status.conditions.iter();
+        conditions.any(|it| it.reason == "ReceiverRefuses")
+    };
+    // A busy machine can stall the body before it tells anything, and the message then counts as sent.
+    for sent in 0..3 {
+        observe(&dev, &format!("number-{sent}"), "high").await;
+        if is_refused(&until_status(&dev, "chat", |it| it.sent > sent || is_refused(it)).await) {
+            return;
+        }
+    }
+    panic!("three refused messages count as sent");
+}
+
+#[tokio::test]
 async fn chat_needs_secret_and_gets_digests() {
     let (_dir, dev) = Dev::fresh(&[]).await;
     let receiver = Receiver::new();

@@ -39,11 +39,18 @@ pub fn error_code(receiver: ReceiverSpec<'_>, body: &[u8]) -> Option<String> {
 }
 
 /// Returns whether the body of Slack's 2xx shows that nothing was posted: it is a web page, or has `"ok": false`.
-/// The media type tells nothing, since Slack's own `ok` comes as `text/html`.
+/// The media type tells nothing, since Slack's own `ok` comes as `text/html`. A body that was cut off is no
+/// JSON, but Slack puts `ok` first.
 #[must_use]
 pub fn is_slacks_refusal(body: &[u8]) -> bool {
     let json: Value = serde_json::from_slice(body).unwrap_or_default();
-    body.trim_ascii_start().starts_with(b"<") || json.get("ok") == Some(&Value::Bool(false))
+    let begins_with = |start: &[u8]| {
+        let visible = body.iter().filter(|it| !it.is_ascii_whitespace());
+        visible.take(start.len()).eq(start)
+    };
+    begins_with(b"<")
+        || begins_with(br#"{"ok":false"#)
+        || json.get("ok") == Some(&Value::Bool(false))
 }
 
 #[cfg(test)]
@@ -101,10 +108,20 @@ mod tests {
 
     #[test]
     fn only_a_page_or_ok_false_is_a_refusal() {
-        for refusal in [r#"{"ok":false}"#, "\n<!DOCTYPE html><html>"] {
+        for refusal in [
+            r#"{"error":"a","ok":false}"#,
+            r#"{ "ok": false, "err"#,
+            "\n<!DOCTYPE html><html>",
+        ] {
             assert!(is_slacks_refusal(refusal.as_bytes()), "{refusal}");
         }
-        for confirmation in ["ok", "", r#"{"ok":true}"#, r#"{"success":true}"#] {
+        for confirmation in [
+            "ok",
+            "",
+            r#"{"ok":"#,
+            r#"{"ok":true}"#,
+            r#"{"success":true}"#,
+        ] {
             assert!(
                 !is_slacks_refusal(confirmation.as_bytes()),
                 "{confirmation}"

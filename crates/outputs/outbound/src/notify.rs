@@ -304,9 +304,13 @@ impl Dispatcher {
         self.rate_limit.wait_for_turn(namespace).await;
         let seconds = self.clock.now().0.div_euclid(1_000);
         let SignedRequest {
-            request,
+            mut request,
             credentials,
         } = target.request(content, seconds, style)?;
+        if target.spec.slack.is_some() {
+            // Its 2xx can be a refusal.
+            request.extensions_mut().insert(fetch::AwaitBody);
+        }
         let bytes = request
             .body()
             .clone()

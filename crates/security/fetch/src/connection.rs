@@ -28,9 +28,10 @@ use tokio_util::either::Either;
 
 use crate::Error;
 
+/// hyper also refuses more than 100 headers. The advice in a Destination's status names both limits.
 const MAX_HEADER_BYTES: usize = 64 * 1_024;
 
-/// Longest wait for more of a body that decides nothing. Some services answer at once, and end the body after their work.
+/// Longest wait for more of a body, even an awaited one. Some services answer at once, and end the body after their work.
 const MAX_BODY_PAUSE: Duration = Duration::from_secs(1);
 
 pub(crate) type Socket = Either<TcpStream, TlsStream<TcpStream>>;

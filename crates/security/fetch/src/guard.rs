@@ -35,6 +35,10 @@ use base::time::{Clock as _, SystemClock};
 #[derive(Clone, Copy, Debug)]
 pub struct ReturnRedirects;
 
+/// Extension of a request other than `GET` whose caller needs the body of a 2xx, and waits until its deadline for that.
+#[derive(Clone, Copy, Debug)]
+pub struct AwaitBody;
+
 /// Extension of a response that has only the beginning of its body.
 #[derive(Clone, Copy, Debug)]
 pub struct PartialBody;
@@ -44,6 +48,10 @@ const MAX_REDIRECTS: usize = 3;
 
 /// Holds for one of a host's IP addresses. It is short, so that the next address still has time.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Time after the head for a body that nobody awaits. It serves only for a quote, and to keep the connection open, and
+/// an ordinary one comes with its head or a round trip later.
+const UNAWAITED_BODY_TIME: Duration = Duration::from_secs(1);
 
 /// HTTP client for URLs that users or senders name. It reaches only public addresses and allowed networks.
 #[derive(Clone, Debug)]
@@ -176,7 +184,7 @@ impl SsrfGuard {
     ///
     /// `GET` follows same-host redirects, and needs the whole body. Any other request has had its effect once the status
     /// is there, so its response has as much of the body as came within the `limits`, and [`PartialBody`] if that
-    /// isn't all.
+    /// isn't all. That body gets only a second, unless the request has [`AwaitBody`] and the status is a 2xx.
     ///
     /// # Errors
     /// The URL may not be requested, or there is no response within the `limits`.
@@ -229,6 +237,7 @@ impl SsrfGuard {
             ));
             return timeout_at(deadline, getting).await.map_err(timed_out)?;
         }
+        let awaits_body = request.extensions().get::<AwaitBody>().is_some();
         let sent = timeout_at(
             deadline,
             self.send_once(request, &target, extra_networks, keep_alive),
@@ -236,6 +245,11 @@ impl SsrfGuard {
         .await;
         let (mut connection, response) = sent.map_err(timed_out)??;
         let (mut head, body) = response.into_parts();
+        let deadline = if awaits_body && head.status.is_success() {
+            deadline
+        } else {
+            deadline.min(tokio::time::sleep(UNAWAITED_BODY_TIME).deadline())
+        };
         let (body, is_whole) = connection
             .read_start_of_body(body, limits.bytes, deadline)
             .await;

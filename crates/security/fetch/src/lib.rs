@@ -30,7 +30,7 @@ use ipnet::IpNet;
 
 pub use answers::{Fallback, FallbackCounts};
 pub use connection::KeepAlive;
-pub use guard::{PartialBody, ReturnRedirects, SsrfGuard};
+pub use guard::{AwaitBody, PartialBody, ReturnRedirects, SsrfGuard};
 pub use proxy::Proxy;
 
 /// Settings of [`SsrfGuard`], the HTTP client for URLs that users or senders name.

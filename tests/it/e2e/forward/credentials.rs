@@ -12,7 +12,10 @@ use rustls::{
 use tokio_rustls::TlsAcceptor;
 
 use super::*;
-use crate::common::tls::ClientCa;
+use crate::common::{
+    tls::ClientCa,
+    web::{dripping, late},
+};
 
 const CLIENT_SECRET: &str = "Zq8/the+client:s3cret";
 
@@ -147,6 +150,25 @@ async fn events_wait_without_a_token() {
         service.request(0).await.headers()["authorization"],
         "Bearer Kx7v-t0ken-0"
     );
+}
+
+#[tokio::test]
+async fn a_slow_token_is_awaited_and_an_endless_one_is_explained() {
+    let (shop, service) = (Shop::start(1).await, accepting_recorder());
+    let megabyte: &'static str = " ".repeat(1 << 20).leak();
+    let tokens = recorder(move |_| dripping(std::iter::repeat(megabyte)));
+    let oauth2 = shop.oauth2(&tokens.url).await;
+    shop.destination("billing", json!({ "url": service.url, "oauth2": oauth2 }))
+        .await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    shop.post("", &[], "{}").await;
+    assert_contains(
+        &shop.until_reason("billing", "TokenRefused").await,
+        "answers 200 OK, but its body breaks off, stalls, or has more than 65536 bytes",
+    );
+    tokens.answer_with(|_| late(r#"{"access_token":"slow"}"#));
+    let request = service.request(0).await;
+    assert_eq!(request.headers()["authorization"], "Bearer slow");
 }
 
 /// Returns the TLS side of a service with a certificate of `ca`, which demands one of the same authority.

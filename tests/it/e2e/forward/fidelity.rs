@@ -1,6 +1,10 @@
 //! Tests that a service gets what its sender meant, and that the status of its answer decides.
 
-use std::io::Write as _;
+use std::{
+    io::Write as _,
+    iter::{once_with, repeat_n},
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+};
 
 use axum::{body::Body, response::IntoResponse as _};
 use flate2::{Compression, write::GzEncoder};
@@ -11,6 +15,7 @@ use tokio::{
 };
 
 use super::*;
+use crate::common::web::dripping;
 
 impl Shop {
     async fn post_bytes(&self, headers: &[(&str, &[u8])], body: &[u8]) -> Answer {
@@ -205,6 +210,64 @@ async fn the_status_decides_however_the_body_ends() {
         &shop.until_reason("http2", "Unreachable").await,
         "only HTTP/1.1",
     );
+}
+
+#[tokio::test]
+async fn an_attempt_ends_before_a_dripping_body_does() {
+    let (shop, has_ended) = (Shop::start(1).await, Arc::new(AtomicBool::new(false)));
+    let seen_end = Arc::clone(&has_ended);
+    let service = recorder(move |request| {
+        let has_ended = Arc::clone(&has_ended);
+        let end = once_with(move || {
+            has_ended.store(true, Relaxed);
+            "end"
+        });
+        let status: StatusCode = request.uri().path()[1..].parse().unwrap();
+        // Half a minute, which is within the timeout.
+        (status, dripping(repeat_n(".", 600).chain(end)))
+    });
+    for (name, status) in [("accepts", 200), ("fails", 500)] {
+        let url = format!("{}/{status}", service.url);
+        shop.destination(name, json!({ "url": url, "timeout": "60s" }))
+            .await;
+    }
+    shop.ingestor(json!([{ "name": "accepts" }, { "name": "fails" }]))
+        .await;
+    shop.post("", &[], "{}").await;
+    shop.until_entry("accepts", |entry| entry.sent == 1).await;
+    assert_contains(&shop.until_reason("fails", "ReceiverFails").await, "500");
+    assert!(!seen_end.load(Relaxed));
+    assert_eq!(service.accepted().len(), 1);
+}
+
+#[tokio::test]
+async fn each_unreadable_head_has_its_own_advice() {
+    let shop = Shop::start(1).await;
+    let (too_large, malformed) = ("100 headers, and 64 KiB", "malformed status or header");
+    let ok = |headers: &str| format!("HTTP/1.1 200 OK\r\n{headers}\r\n");
+    let cases = [
+        ("many", ok(&"a: b\r\n".repeat(101)), too_large),
+        (
+            "endless",
+            format!("HTTP/1.1 200 OK\r\na: {}", "b".repeat(65 << 10)),
+            too_large,
+        ),
+        ("name", ok("a b: c\r\n"), malformed),
+        ("length", ok("content-length: some\r\n"), malformed),
+        ("status", "HTTP/1.1 OK\r\n\r\n".to_owned(), malformed),
+        ("other", "SSH-2.0-OpenSSH\r\n".to_owned(), "only HTTP/1.1"),
+    ];
+    let mut entries = Vec::new();
+    for (name, head, _) in &cases {
+        let url = raw_service(head.clone().leak().as_bytes()).await;
+        shop.destination(name, json!({ "url": url })).await;
+        entries.push(json!({ "name": name }));
+    }
+    shop.ingestor(entries.into()).await;
+    shop.post("", &[], "{}").await;
+    for (name, _, advice) in cases {
+        assert_contains(&shop.until_reason(name, "Unreachable").await, advice);
+    }
 }
 
 /// Starts a service that writes these bytes after the body `{}`, and closes the connection. Returns its URL.

@@ -132,6 +132,18 @@ fn assert_is_usual(answer: &Answer) {
 }
 
 #[tokio::test]
+async fn a_reply_may_take_longer_than_a_second() {
+    let (shop, bot) = Shop::with_bot(&[], "10s").await;
+    bot.answer_with(|_| ([("content-type", "text/plain")], common::web::late("done")));
+    // A busy machine can stall the body, and the sender then gets the fallback.
+    eventually("a sender gets the slow reply", async || {
+        let command = format!("slow-{}", bot.requests().len());
+        shop.ask_bot(WITH_FALLBACK, &command).await.text().trim() == "done"
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn each_sender_gets_its_own_reply_once_and_nothing_else_of_the_service() {
     let (shop, bot) = Shop::with_bot(&[], "10s").await;
     let commands: Vec<_> = (0..100).map(|number| format!("deploy-{number}")).collect();

@@ -242,6 +242,9 @@ impl HttpReceiver {
         if let Some(reply) = &reply {
             self.announce_wait(signed.request.headers_mut(), reply.time_left);
             max_body = MAX_REPLY_BYTES as usize;
+            if self.may_reply && !reply.time_left.is_zero() {
+                signed.request.extensions_mut().insert(fetch::AwaitBody);
+            }
         }
         let response = match self.exchange(signed.request, max_body, transport).await {
             Ok(response) => response,

@@ -77,6 +77,7 @@ impl Transport for GuardedTransport {
         let (mut request, networks) = (request.map(Full::new), &self.networks);
         // A renamed repository would be read without a fault, until the first write fails.
         request.extensions_mut().insert(fetch::ReturnRedirects);
+        request.extensions_mut().insert(fetch::AwaitBody);
         let sending = self.guard.send(request, bounds, networks, connection);
         sending.boxed()
     }

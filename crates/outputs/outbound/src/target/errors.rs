@@ -98,8 +98,17 @@ pub(crate) fn request_error(error: &fetch::Error, spec: &DestinationSpec) -> Not
         fetch::Error::Connect { .. } => unreachable(Some(
             "check that it is running; where network policies are enabled, networkPolicy.gatewayEgress of the chart must allow the traffic",
         )),
+        fetch::Error::Http { source, .. } if source.is_parse_too_large() => unreachable(Some(
+            "a response may have 100 headers, and 64 KiB of them: make the service, or a proxy in front of it, send fewer",
+        )),
+        // hyper has no method for a response that doesn't begin with `HTTP/1`.
+        fetch::Error::Http { source, .. } if source.to_string().contains("HTTP version") => {
+            unreachable(Some(
+                "gateways speak only HTTP/1.1: enable it at a service that has only HTTP/2, and use https:// for a port with TLS",
+            ))
+        }
         fetch::Error::Http { source, .. } if source.is_parse() => unreachable(Some(
-            "gateways speak only HTTP/1.1: enable it at a service that has only HTTP/2, and use https:// for a port with TLS",
+            "the response has a malformed status or header: correct the service, or a proxy in front of it",
         )),
         fetch::Error::Timeout { .. } if spec.http.is_some() => unreachable(Some(
             "spec.http.timeout may be 60s, and a service that needs longer must store the event, answer, and work on it afterwards",

@@ -169,10 +169,11 @@ impl TokenSource {
         endpoint: &Target,
         method: LoginMethod,
     ) -> Result<Response<Bytes>, NotSent> {
-        let request = self
+        let mut request = self
             .login
             .request(&endpoint.uri, method)
             .map_err(cannot_build)?;
+        request.extensions_mut().insert(fetch::AwaitBody);
         let connection = &mut KeepAlive::default();
         endpoint
             .send(&self.guard, request, ANSWER_LIMITS, connection)
@@ -195,8 +196,16 @@ impl TokenSource {
             }
             no_token(why)
         })?;
+        let is_cut_off = answer.extensions().get::<fetch::PartialBody>().is_some();
         Token::from_answer(answer.status(), answer.body(), server_time(&answer, now)).map_err(
             |why| {
+                if is_cut_off && answer.status().is_success() {
+                    return no_token(format!(
+                        "it answers {}, but its body breaks off, stalls, or has more than {} bytes; check the url, and any proxy on the way",
+                        answer.status(),
+                        ANSWER_LIMITS.bytes
+                    ));
+                }
                 let why = self.login.redacted(&why);
                 no_token(format!(
                     "it answers {why}; check the url, the Secret, scope and audience"
