@@ -127,3 +127,32 @@ async fn a_service_that_rejects_everything_causes_five_dead_letters() {
     shop.until_entry("billing", |entry| entry.dead_lettered == 6)
         .await;
 }
+
+#[tokio::test]
+async fn after_a_restart_the_rejections_of_other_ingestors_count_too() {
+    let shop = Shop::start(1).await;
+    let service = recorder(|_| StatusCode::UNPROCESSABLE_ENTITY);
+    shop.destination("billing", json!({ "url": service.url, "giveUpOn": [422] }))
+        .await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    for number in 0..5 {
+        shop.post("", &[], &format!("[{number}]")).await;
+    }
+    shop.until_entry("billing", |entry| entry.dead_lettered == 5)
+        .await;
+    // Its successor has another UID, and so another queue.
+    shop.api::<Ingestor>().await.delete_named("hook").await;
+    shop.ingestor(json!([{ "name": "billing" }])).await;
+    for number in 5..25 {
+        shop.post("", &[], &format!("[{number}]")).await;
+    }
+    let shop = shop.restart().await;
+    let before = service.requests().len();
+    until("more than five are rejected after the restart", || {
+        service.requests().len() > before + 5
+    })
+    .await;
+    service.answer_with(|_| StatusCode::OK);
+    let is_done = |it: &ForwardStatus| it.sent + it.dead_lettered == 20;
+    assert_eq!(shop.until_entry("billing", is_done).await.dead_lettered, 0);
+}

@@ -206,9 +206,13 @@ impl HttpReceiver {
         !self.settings.give_up_on.is_empty()
     }
 
-    /// Counts rejections from before the gateway's start against the limit of `giveUpOn`.
-    pub(super) fn add_earlier_rejections(&self, count: usize) {
-        self.settings.rejections.lock().add_earlier(count);
+    /// Counts dead letters against the limit of `giveUpOn`. One queue of the Destination does that, and the others wait.
+    pub(super) async fn recall_rejections(&self, counting: impl Future<Output = usize>) {
+        let recall = || async {
+            let letters = counting.await;
+            self.settings.rejections.lock().recall(letters);
+        };
+        self.settings.recalled.get_or_init(recall).await;
     }
 
     pub(super) fn expire_after(&self) -> Option<Duration> {

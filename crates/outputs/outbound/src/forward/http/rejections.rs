@@ -20,10 +20,10 @@ impl Rejections {
         self.in_a_row <= MAX_IN_A_ROW
     }
 
-    /// Counts rejections from before the gateway's start, unless a success has followed them.
-    pub(super) const fn add_earlier(&mut self, count: usize) {
+    /// Counts the rejections that dead letters show, unless a success has followed. They include those counted so far.
+    pub(super) fn recall(&mut self, letters: usize) {
         if !self.has_had_success {
-            self.in_a_row = self.in_a_row.saturating_add(count);
+            self.in_a_row = self.in_a_row.max(letters);
         }
     }
 }
@@ -39,10 +39,11 @@ mod tests {
     #[test]
     fn earlier_rejections_count_until_a_success() {
         let mut rejections = Rejections::default();
-        rejections.add_earlier(3);
+        assert!(rejections.record_rejection());
+        rejections.recall(3);
         assert_eq!(given_up(&mut rejections), 2);
         rejections.record_success();
-        rejections.add_earlier(3);
+        rejections.recall(3);
         assert_eq!(given_up(&mut rejections), 5);
     }
 }

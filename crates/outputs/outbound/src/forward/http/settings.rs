@@ -13,6 +13,7 @@ use http::{HeaderValue, Request, StatusCode};
 use kube::ResourceExt as _;
 use parking_lot::Mutex;
 use secrecy::{ExposeSecret as _, SecretString};
+use tokio::sync::OnceCell;
 
 use super::{HttpClient, login::Login, oauth::TokenSource, rejections::Rejections};
 use crate::forward::{
@@ -72,6 +73,8 @@ pub(super) struct Settings {
     has_fixed_pace: bool,
     pub(super) give_up_on: Vec<u16>,
     pub(super) rejections: Mutex<Rejections>,
+    /// Set once `rejections` has those of the dead letters.
+    pub(super) recalled: OnceCell<()>,
 }
 
 impl Settings {
@@ -123,6 +126,7 @@ impl Settings {
             has_fixed_pace: spec.pace == Some(Pace::Fixed),
             give_up_on: spec.give_up_on.clone(),
             rejections: Mutex::default(),
+            recalled: OnceCell::new(),
         })
     }
 
