@@ -22,6 +22,7 @@ mod journal_routes;
 mod left_store;
 mod map;
 mod open_files;
+mod open_sends;
 mod process;
 mod regions;
 mod replica;

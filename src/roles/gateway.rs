@@ -225,6 +225,7 @@ impl process::Running for Running {
             let draining = self.ingress.drain(shutdown_delay, timeout);
             stored::drain(self.stored.as_deref(), shutdown_delay, draining).await;
             self.ingress.final_marks.leave();
+            self.ingress.open_sends.finish(budget.half()).await;
             tokio::time::sleep(LAST_REPORT.min(budget.half())).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();

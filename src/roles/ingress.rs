@@ -10,6 +10,7 @@ use super::{
     journal_routes::JournalRoutes,
     left_store, listen,
     map::{self, BucketOwners, MapWatch},
+    open_sends::OpenSends,
 };
 use admin::token::Token;
 use base::{disk::make_dir, tasks::Tasks, time::Clock};
@@ -34,6 +35,7 @@ pub(super) struct Ingress {
     pub(super) local: Arc<ServedJournal>,
     pub(super) local_routes: JournalRoutes,
     pub(super) final_marks: Arc<FinalMarks>,
+    pub(super) open_sends: Arc<OpenSends>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
     /// Statuses of Ingestors, Destinations and rules, which the web page shows.
@@ -161,6 +163,7 @@ impl Ingress {
         tasks.spawn_until_stopped("page health", reading);
         let local = journals.serve_local(&gateway, &tasks)?;
         Ok(Self {
+            open_sends: Arc::new(OpenSends::new(gateway.sender())),
             gateway,
             journals,
             local_routes: JournalRoutes::start(&local, &base.clock, None),

@@ -7,6 +7,7 @@ use axum::{Router, middleware};
 use super::{
     ingress::{AdminTokens, Ingress},
     map::BucketOwners,
+    open_sends::OpenSends,
 };
 use admin::{journals::StoreSource, token};
 use base::time::Clock;
@@ -63,7 +64,7 @@ impl JournalRoutes {
             self.journal.handle.facts(),
         )
         .until(self.journal.handle.closing())
-        .sending(ingress.gateway.sender())
+        .sending(Arc::<OpenSends>::clone(&ingress.open_sends))
         .pacing(self.journal.handle.paced())
     }
 
