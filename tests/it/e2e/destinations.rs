@@ -1,5 +1,6 @@
 //! Tests the requests that Destinations send, with receivers on the loopback interface.
 
+mod handover;
 mod when;
 
 use api::{Destination, DestinationStatus, Ingestor, Observation};

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, fmt, ops::ControlFlow, sync::Arc, time::Duratio
 use feed::Now;
 use futures::future::BoxFuture;
 use kube::{Client, Resource};
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
@@ -36,6 +36,17 @@ pub trait Ownership: Send + Sync {
 
     /// Returns this core's name, and the epoch under which it owns a bucket; `None`: it doesn't own it.
     fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)>;
+
+    /// Returns a channel that signals when buckets are gained, dropped, or begin their release.
+    fn changes(&self) -> watch::Receiver<()>;
+
+    /// Delays a bucket's release until [`Self::end_hold`]. Returns false, and holds nothing, if it isn't owned.
+    fn begin_hold(&self, bucket: Bucket) -> bool;
+
+    fn end_hold(&self, bucket: Bucket);
+
+    /// Does what [`Self::owner`] does, and also answers while a hold delays the bucket's release.
+    fn finishing_owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)>;
 
     /// Returns whether writes may begin now. They may not while the core is unsure of its buckets.
     fn may_write(&self) -> bool;
@@ -157,11 +168,15 @@ impl Context {
     pub(crate) fn status_owner(&self, uid: &IngestorUid) -> Option<Owner> {
         let owner = self.ownership.owner(Bucket::of(uid));
         let (holder, epoch) = owner.filter(|_| self.ownership.may_write())?;
-        Some(Owner {
+        Some(self.owner_entry(&holder, epoch))
+    }
+
+    pub(crate) fn owner_entry(&self, holder: &Holder, epoch: Epoch) -> Owner {
+        Owner {
             holder: holder.0.to_string(),
             pod_uid: self.pod_uid.clone(),
             epoch: i64::try_from(epoch.0).unwrap_or(i64::MAX),
-        })
+        }
     }
 
     /// Waits for a turn to write the status of a `K` in `namespace`, and returns it with [`Self::status_owner`] as it is

@@ -21,6 +21,7 @@ mod report;
 mod run;
 mod skipped;
 mod status;
+mod tenure;
 mod watch;
 mod when_failed;
 
@@ -42,9 +43,10 @@ use kube::{
     },
 };
 use parking_lot::Mutex;
+use tokio::time::{Instant, sleep_until};
 
 pub use self::metrics::Metrics;
-use self::pacing::Pacer;
+use self::{pacing::Pacer, tenure::Tenures};
 use crate::{Context, loops::ControlLoops};
 use api::{Destination, destination::Subscribers};
 use base::{Bucket, DestinationUid, IngestorUid};
@@ -91,14 +93,30 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
         pacer,
     };
     let (mut buckets, mut full_pass_at) = (context.ownership.owned(), context.clock.instant());
-    while let ControlFlow::Continue(event) = context.next_resync(events.next()).await {
-        if let Some(Err(error)) = &event {
-            let wait =
-                log_throttle.log_interruption("Destinations", error, context.clock.instant());
-            let backoff = tokio::time::sleep(wait);
-            context.stop.run_until_cancelled(backoff).await;
-        }
+    let (mut bucket_changes, mut tenures) = (context.ownership.changes(), Tenures::default());
+    let mut watch_at = Instant::now();
+    loop {
+        let next_event = async {
+            // A release waits for its loops, so they must be stopped also while the watch backs off.
+            if watch_at > Instant::now() {
+                sleep_until(watch_at).await;
+            }
+            events.next().await
+        };
+        let event = tokio::select! {
+            resync = context.next_resync(next_event) => match resync {
+                ControlFlow::Continue(event) => event,
+                ControlFlow::Break(()) => return,
+            },
+            Ok(()) = bucket_changes.changed() => {
+                full_pass_at = context.clock.instant();
+                None
+            }
+        };
         let now = context.clock.instant();
+        if let Some(Err(error)) = &event {
+            watch_at = Instant::now() + log_throttle.log_interruption("Destinations", error, now);
+        }
         let earlier_buckets = std::mem::replace(&mut buckets, context.ownership.owned());
         let has_changed =
             matches!(&event, Some(Ok(event)) if may_change_loops(event, &buckets, &loops));
@@ -106,6 +124,7 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
             continue;
         }
         full_pass_at = now + FULL_PASS_EVERY;
+        tenures.forget_ended();
         let all = store.state();
         let owned_by_uid = owned_destinations_by_uid(&buckets, &all);
         let owned = owned_by_uid.iter();
@@ -114,14 +133,15 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
             let Some(&destination) = owned_by_uid.get(&uid) else {
                 continue;
             };
-            loops.start(uid.clone(), version, now, |stop, _| {
-                let (context, shared) = (Arc::clone(&context), shared.clone());
-                if destination.spec.gets_forwarded_events() {
-                    forwarded::run(context, shared, uid, destination.clone(), stop).boxed()
-                } else {
-                    run::run(context, shared, uid, destination.clone(), stop).boxed()
-                }
-            });
+            let (context, shared, key) = (Arc::clone(&context), shared.clone(), uid.clone());
+            let cached = destination.clone();
+            if cached.spec.gets_forwarded_events() {
+                let run = |stop, _| forwarded::run(context, shared, uid, cached, stop).boxed();
+                loops.start(key, version, now, run);
+            } else if let Some(tenure) = tenures.begin(&context, &uid) {
+                let run = |stop, _| run::run(context, shared, (uid, tenure), cached, stop).boxed();
+                loops.start(key, version, now, run);
+            }
         }
     }
 }

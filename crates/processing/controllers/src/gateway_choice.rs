@@ -19,11 +19,12 @@ use remote::gateway_ring;
 /// Wait for the current gateway before a failover. Reconnecting to it, or starting this core, takes less.
 const FAILOVER_AFTER: Duration = Duration::from_secs(10);
 
-/// How long to send nothing to a gateway that is stopping.
+/// How long to append nothing to a gateway that is stopping.
 const AVOID_FOR: Duration = Duration::from_secs(30);
 
-/// The same for a gateway with a store. Its list says by then whether the journal accepts, which may soon change again.
-const AVOID_LISTED_FOR: Duration = Duration::from_secs(1);
+/// The same for a gateway with a store: its list says by then whether the journal accepts, which may soon change again.
+/// Also for a Destination's messages, which lose nothing by a refusal, and must find a restarted gateway soon.
+const AVOID_BRIEFLY_FOR: Duration = Duration::from_secs(1);
 
 /// How long a journal recognises a repeated version of an object. A core may resume after a weekend.
 const OBJECT_DEDUP_WINDOW: Duration = Duration::from_hours(7 * 24);
@@ -55,6 +56,8 @@ pub(crate) struct GatewaySelector {
     purpose: Purpose,
     /// Id of the journal that has the events so far; `None`: no journal has any.
     chosen_journal: Option<LogId>,
+    /// True if the chosen gateway may have to recognise a repeat, so that it is worth a wait. A source's always may.
+    is_pinned: bool,
     /// Since when the chosen journal can't be reached.
     unreachable_since: Option<Instant>,
     /// Gateways that accept no events at present, and when they have said so.
@@ -68,6 +71,7 @@ impl GatewaySelector {
             uid,
             purpose,
             chosen_journal,
+            is_pinned: chosen_journal.is_some(),
             unreachable_since: None,
             refused_at: HashMap::new(),
         }
@@ -77,9 +81,30 @@ impl GatewaySelector {
         self.chosen_journal
     }
 
+    pub(crate) const fn is_pinned(&self) -> bool {
+        self.is_pinned
+    }
+
+    /// Records that the chosen gateway may have sent a message, although it hasn't said so.
+    pub(crate) const fn pin(&mut self) {
+        self.is_pinned = true;
+    }
+
+    /// Records that a Destination has nothing to repeat.
+    pub(crate) const fn unpin(&mut self) {
+        self.is_pinned = false;
+    }
+
+    /// Records that a gateway has refused a message since it stops. What it remembers ends with it.
+    pub(crate) fn on_closing(&mut self, now: Instant, journal_id: LogId) {
+        self.refused_at.insert(journal_id, now);
+        self.unpin();
+    }
+
     /// Returns the gateway for the next events: the same as before, else one from the hash ring. A gateway is
-    /// identified by its journal's id (`log()`). A failover waits for `FAILOVER_AFTER`, and until `may_fail_over`
-    /// confirms that the source's cursor is persisted. Otherwise the new journal could get events that the old one has.
+    /// identified by its journal's id (`log()`). A failover from a pinned one waits for `FAILOVER_AFTER`, and until
+    /// `may_fail_over` confirms that the source's cursor is persisted. Otherwise the new journal could get events that
+    /// the old one has.
     pub(crate) fn choose(
         &mut self,
         context: &Context,
@@ -113,7 +138,7 @@ impl GatewaySelector {
             let why = "no gateway that can be reached accepts events";
             return Err(SourceError::NoGateway(why.to_owned()));
         };
-        if self.chosen_journal.is_some() {
+        if self.is_pinned {
             let since = *self.unreachable_since.get_or_insert(now);
             let is_too_early = now.saturating_duration_since(since) < FAILOVER_AFTER;
             if (is_too_early && !has_handed_over) || !may_fail_over() {
@@ -122,13 +147,14 @@ impl GatewaySelector {
             }
         }
         (self.chosen_journal, self.unreachable_since) = (Some(other.log()), None);
+        self.is_pinned = matches!(self.purpose, Purpose::Append);
         Ok(other)
     }
 
     fn is_avoided(&self, gateway: &dyn Gateway, now: Instant) -> bool {
-        let is_listed = matches!(self.purpose, Purpose::Append) && gateway.role().has_store();
+        let is_brief = matches!(self.purpose, Purpose::Send) || gateway.role().has_store();
         let refused_at = self.refused_at.get(&gateway.log());
-        refused_at.is_some_and(|at| !is_listed || now < *at + AVOID_LISTED_FOR)
+        refused_at.is_some_and(|at| !is_brief || now < *at + AVOID_BRIEFLY_FOR)
     }
 
     /// Converts the error of an append into the source's error. A closing gateway is avoided

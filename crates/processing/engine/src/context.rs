@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::Client;
 use prometheus::Registry;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 
 use crate::{log::GatewayJournal, presence, shared::Shared, start::Options};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
@@ -79,6 +79,22 @@ impl Ownership for Shared {
     fn owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)> {
         let owned = self.owned.lock();
         owned.holder().cloned().zip(owned.epoch(bucket))
+    }
+
+    fn changes(&self) -> watch::Receiver<()> {
+        self.buckets_changed.subscribe()
+    }
+
+    fn begin_hold(&self, bucket: Bucket) -> bool {
+        self.owned.lock().begin_hold(bucket)
+    }
+
+    fn end_hold(&self, bucket: Bucket) {
+        self.update_owned(|owned| owned.end_hold(bucket));
+    }
+
+    fn finishing_owner(&self, bucket: Bucket) -> Option<(Holder, Epoch)> {
+        self.owned.lock().finishing_owner(bucket)
     }
 
     fn may_write(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Tracks which buckets (shards) this core works on, and their state in each journal. It does no I/O.
 //!
 //! ```text
-//!              own                  release                  the last queue ends
+//!              own                  release              the last hold and queue end
 //!   nothing ─────────▶ working ──────────────▶ releasing ─────────────────────────▶ Released
 //!      ▲               ▲    │ own, higher: the claims rise, log by log, without a pause
 //!      │               └────┘                 │
@@ -14,6 +14,7 @@
 //! Steps to take are returned as [`Action`]s, in order. Notices wait in an outbox,
 //! from which a `Released` is withdrawn if the bucket is owned again or dropped before it was sent.
 
+mod holds;
 mod work;
 
 use std::{
@@ -70,6 +71,8 @@ pub(super) struct OwnedBuckets {
     sessions: BTreeMap<LogId, u64>,
     last_session: u64,
     last_acquisition_id: u64,
+    /// Number of holds on each bucket that has any. They outlast a drop of the bucket, as their loops do.
+    holds: BTreeMap<Bucket, usize>,
     outbox: VecDeque<Notice>,
 }
 
@@ -143,10 +146,7 @@ impl OwnedBuckets {
             epoch,
             started_at: now,
         });
-        let active = state.claims.iter().filter(|(_, claim)| claim.is_active());
-        let mut actions: Vec<_> = active
-            .map(|(journal, _)| Action::Drain(*journal, bucket))
-            .collect();
+        let mut actions = state.drain_actions(bucket);
         actions.extend(self.finish_release_if_idle(bucket));
         actions
     }
@@ -357,9 +357,10 @@ impl OwnedBuckets {
     // === releasing ===
 
     /// Records that the tasks of a bucket in release have ended in one journal, and returns a `Stop` that gives up the
-    /// ownership (claim) there. After the last journal, the bucket is released.
+    /// ownership (claim) there. After the last journal, the bucket is released. A held bucket keeps its claims.
     pub(super) fn on_queues_ended(&mut self, journal: LogId, bucket: Bucket) -> Vec<Action> {
-        let Some(state) = self.buckets.get_mut(&bucket) else {
+        let is_held = self.is_held(bucket);
+        let Some(state) = self.buckets.get_mut(&bucket).filter(|_| !is_held) else {
             return Vec::new();
         };
         if state.releasing.is_none() || state.claims.remove(&journal).is_none() {
@@ -389,6 +390,7 @@ impl OwnedBuckets {
             .buckets
             .iter()
             .filter(|(_, state)| state.releasing.is_some_and(is_overdue))
+            .filter(|(bucket, _)| !self.is_held(**bucket))
             .flat_map(|(bucket, state)| state.claims.keys().map(|journal| (*journal, *bucket)))
             .filter(|(journal, _)| is_unreachable(*journal))
             .collect();
@@ -399,13 +401,16 @@ impl OwnedBuckets {
         (actions, given_up)
     }
 
-    /// Completes a bucket's release once no journal has an active claim: drops the bucket and queues `Released`.
+    /// Completes a bucket's release once it has no active claim and no hold: drops the bucket and queues `Released`.
     fn finish_release_if_idle(&mut self, bucket: Bucket) -> Vec<Action> {
         let Some(state) = self.buckets.get(&bucket) else {
             return Vec::new();
         };
         let is_active = state.claims.values().any(|claim| claim.is_active());
-        let Some(releasing) = state.releasing.filter(|_| !is_active) else {
+        let Some(releasing) = state
+            .releasing
+            .filter(|_| !is_active && !self.is_held(bucket))
+        else {
             return Vec::new();
         };
         let actions = self.drop_bucket(bucket);

@@ -28,7 +28,7 @@ const UNRESPONSIVE_AFTER: Duration = Duration::from_secs(2);
 
 impl Shared {
     /// Changes the state of the owned buckets, and carries out the steps that `change` returns.
-    fn update_owned(&self, change: impl FnOnce(&mut OwnedBuckets) -> Vec<Action>) {
+    pub(super) fn update_owned(&self, change: impl FnOnce(&mut OwnedBuckets) -> Vec<Action>) {
         self.with_owned_buckets(|owned| {
             let actions = change(owned);
             self.execute(owned, actions);
@@ -126,6 +126,7 @@ impl Shared {
             let actions = buckets.iter().flat_map(|bucket| change(owned, *bucket));
             actions.collect()
         });
+        self.buckets_changed.send_replace(());
     }
 
     // === journals ===

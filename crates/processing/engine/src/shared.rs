@@ -37,6 +37,8 @@ pub(super) struct Shared {
     pub(super) owned: Mutex<OwnedBuckets>,
     pub(super) notice_queued: Notify,
     pub(super) release_started: Notify,
+    /// Signals that buckets were gained, dropped, or began their release.
+    pub(super) buckets_changed: watch::Sender<()>,
     /// True if this core may begin writes to the API, claims of buckets and commits to journals.
     pub(super) write_gate: watch::Sender<bool>,
     pub(super) standby: Standby,
@@ -90,6 +92,7 @@ impl Shared {
             owned: Mutex::default(),
             notice_queued: Notify::new(),
             release_started: Notify::new(),
+            buckets_changed: watch::Sender::new(()),
             write_gate: watch::Sender::new(false),
             standby: Standby::default(),
             finished_by_bucket: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),

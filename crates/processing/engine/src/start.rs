@@ -306,8 +306,9 @@ impl Handle {
     }
 
     /// Starts a graceful release of these buckets, and returns at once. Writes in flight finish, their outcomes are
-    /// stored, and [`Notice::Released`] follows unless the bucket is dropped first. The release gives up on an
-    /// unreachable journal after 1 s, and on a silent one after 2 s. Unfinished events stay in the journal.
+    /// stored, Destinations write their last statuses, and [`Notice::Released`] follows unless the bucket is dropped
+    /// first. The release gives up on an unreachable journal after 1 s, and on a silent one after 2 s. Unfinished
+    /// events stay in the journal.
     pub fn release(&self, buckets: &[(Bucket, Epoch)]) {
         let now = self.shared.clock.instant();
         let release = |owned: &mut OwnedBuckets, (bucket, epoch)| owned.release(bucket, epoch, now);
@@ -451,9 +452,11 @@ impl Handle {
     }
 
     async fn wait_until_idle(&self) {
-        // Nothing signals the end of the last queue, so this polls.
+        // Nothing signals the end of the last queue or hold, so this polls.
         let mut tick = tokio::time::interval(Duration::from_millis(5));
-        while self.shared.running_queues.len() > 0 && !self.shared.stop.is_cancelled() {
+        let shared = &self.shared;
+        let is_busy = || shared.running_queues.len() > 0 || shared.owned.lock().has_holds();
+        while is_busy() && !shared.stop.is_cancelled() {
             tick.tick().await;
         }
     }

@@ -22,6 +22,22 @@ impl Ownership for Core {
         Some((Holder("core-0#1".into()), Epoch((*self.epoch.lock())?)))
     }
 
+    fn changes(&self) -> watch::Receiver<()> {
+        unreachable!()
+    }
+
+    fn begin_hold(&self, _: Bucket) -> bool {
+        unreachable!()
+    }
+
+    fn end_hold(&self, _: Bucket) {
+        unreachable!()
+    }
+
+    fn finishing_owner(&self, _: Bucket) -> Option<(Holder, Epoch)> {
+        unreachable!()
+    }
+
     fn may_write(&self) -> bool {
         *self.may_write.lock()
     }

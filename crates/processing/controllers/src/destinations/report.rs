@@ -8,21 +8,21 @@ use std::{
 use ::delivery::Batching;
 use ::feed::{FeedState, Now, SourceError};
 use futures::{FutureExt as _, future::BoxFuture};
-use kube::Client;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use super::{
     run::{DestinationLoop, POLL_EVERY, RETRY_AFTER},
     status::write_delay,
+    tenure::Tenure,
 };
-use crate::conditions::ConditionState;
+use crate::{Context, conditions::ConditionState};
 use api::{Destination, DestinationStatus, Owner, destination::DestinationReason};
 use ops::kube::{call, failure::Failure};
 use resources::status::{Target, replace, replace_or_get};
 
-/// Longest wait for a loop's last write. A core's stop waits for it.
-const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Longest wait for a loop's last write: what the wait for the receiver leaves of a release's 10 s, less a second.
+const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(4);
 
 const FINAL_WRITE_LOST: &str =
     "a Destination's last status isn't written, so some Observations may be sent again";
@@ -31,6 +31,12 @@ const FINAL_WRITE_LOST: &str =
 type Written = Option<Result<Destination, Failure>>;
 
 pub(super) type StatusWrite = BoxFuture<'static, Written>;
+
+enum FinalWrite {
+    /// The status is stored, or no loop will read it.
+    Done,
+    NotOwner,
+}
 
 impl DestinationLoop {
     /// Starts to write the Destination's status if that is due. Returns when to check again; `None` if the status is
@@ -84,10 +90,15 @@ impl DestinationLoop {
         let now = self.context.now().instant;
         self.written_at = now;
         match result {
-            Ok(stored) => {
+            // Another Destination has taken the name, and this loop is about to be stopped.
+            Ok(stored) if stored.metadata.uid != self.destination.metadata.uid => {}
+            Ok(mut stored) => {
                 let has_backlog = self.state.behind_since.is_some();
                 self.outages.report(&self.context, &stored, has_backlog);
-                self.destination = stored;
+                // The loop's statuses speak of the spec with which it began. A new one gets a new loop.
+                stored.metadata.generation = self.destination.metadata.generation;
+                self.destination.metadata = stored.metadata;
+                self.destination.status = stored.status;
             }
             Err(failure) => {
                 warn!(%failure, "a Destination's status can't be written; it is tried again");
@@ -96,36 +107,42 @@ impl DestinationLoop {
         }
     }
 
-    /// Writes a last time how far Observations have been sent. The bucket's next owner continues from there.
+    /// Writes a last time how far Observations have been sent. The next loop continues from there.
     ///
     /// This write takes no turn in the core's limit: it can't be made up for later, and routine writes may fill the line
     /// for longer than a stop lasts.
-    pub(super) async fn write_final_status(mut self) {
-        // Nothing polls this write any more, and it would keep its place in the line.
-        self.pending_write = None;
-        self.shared.metrics.set_behind(&self.name, None);
-        self.shared.metrics.set_unsent(&self.name, None);
+    pub(super) async fn write_final_status(self, tenure: &Tenure) {
         let status = self
             .state
             .status(&self.destination, self.context.now().wall);
         if self.destination.status.as_ref() == Some(&status) {
             return;
         }
-        let destination = self.name.join("/");
-        let Some(owner) = self.context.status_owner(&self.uid) else {
-            info!(%destination, "{FINAL_WRITE_LOST}: this core may no longer write it");
-            return;
+        let (destination, mut last_failure) = (self.name.join("/"), None);
+        let (context, known) = (&*self.context, &self.destination);
+        let writing = async {
+            loop {
+                match try_final_write(context, tenure, known, &status).await {
+                    Err(failure) if may_pass(&failure) && !context.stop.is_cancelled() => {
+                        last_failure = Some(failure);
+                        sleep(POLL_EVERY).await;
+                    }
+                    result => return result,
+                }
+            }
         };
-        let writing = replace_with_retry(&self.context.client, &self.destination, &owner, &status);
-        match timeout(FINAL_WRITE_TIMEOUT, writing).await {
-            Ok(Ok(())) => {}
-            Ok(Err(failure)) => match failure.cause.code() {
-                // Nothing is sent to a deleted Destination.
-                Some(404) => {}
-                Some(409) => info!(%destination, "{FINAL_WRITE_LOST}: the Destination has changed"),
-                _ => warn!(%destination, %failure, "{FINAL_WRITE_LOST}"),
-            },
-            Err(_) => {
+        let result = timeout(FINAL_WRITE_TIMEOUT, Box::pin(writing)).await;
+        match (result, last_failure) {
+            (Ok(Ok(FinalWrite::Done)), _) => {}
+            (Ok(Ok(FinalWrite::NotOwner)), _) => {
+                info!(%destination, "{FINAL_WRITE_LOST}: this core may no longer write it");
+            }
+            // Nothing is sent to a deleted Destination.
+            (Ok(Err(failure)), _) if failure.cause.code() == Some(404) => {}
+            (Ok(Err(failure)), _) | (Err(_), Some(failure)) => {
+                warn!(%destination, %failure, "{FINAL_WRITE_LOST}");
+            }
+            (Err(_), None) => {
                 warn!(%destination, "{FINAL_WRITE_LOST}: the API server didn't answer in time");
             }
         }
@@ -146,36 +163,50 @@ impl DestinationLoop {
     }
 }
 
-/// Tries again after a conflict, since a write that the loop has given up may have been stored. It doesn't if the
-/// spec or the owner is another, because the status then belongs to another loop.
-async fn replace_with_retry(
-    client: &Client,
+/// Writes over the Destination as the loop knows it, and after a conflict over the stored one. That may have a new
+/// spec, whose loop waits for this status, or a write that the loop has given up.
+async fn try_final_write(
+    context: &Context,
+    tenure: &Tenure,
     known: &Destination,
-    owner: &Owner,
     status: &DestinationStatus,
-) -> Result<(), Failure> {
+) -> Result<FinalWrite, Failure> {
+    let client = &context.client;
     let write_over = async |stored: &Destination| {
-        let (target, change) = (
-            Target::of(&stored.metadata),
-            (stored.status.as_ref(), status),
-        );
-        replace::<Destination, _>(client, &target, owner, change)
-            .await
-            .map(drop)
+        let owner = tenure.owner();
+        let owner = owner.map(|(holder, epoch)| context.owner_entry(&holder, epoch));
+        let Some(owner) = owner.filter(|it| may_replace(it, owner_of(known), owner_of(stored)))
+        else {
+            return Ok(FinalWrite::NotOwner);
+        };
+        let target = Target::of(&stored.metadata);
+        let change = (stored.status.as_ref(), status);
+        let written = replace::<Destination, _>(client, &target, &owner, change).await;
+        written.map(|_| FinalWrite::Done)
     };
-    let conflict = match write_over(known).await {
-        Err(failure) if failure.cause.code() == Some(409) => failure,
-        written => return written,
-    };
+    match write_over(known).await {
+        Err(failure) if failure.cause.code() == Some(409) => {}
+        result => return result,
+    }
     let target = Target::of(&known.metadata);
     let stored: Destination = call::get(client, Some(&target.namespace), &target.name).await?;
-    let has_same_spec = stored.metadata.uid == known.metadata.uid
-        && stored.metadata.generation == known.metadata.generation;
-    let stored_owner = stored.status.as_ref().and_then(|it| it.owner.as_ref());
-    if !has_same_spec || stored_owner != Some(owner) {
-        return Err(conflict);
+    if stored.metadata.uid != known.metadata.uid || stored.spec.gets_forwarded_events() {
+        return Ok(FinalWrite::Done);
     }
     write_over(&stored).await
+}
+
+fn owner_of(destination: &Destination) -> Option<&Owner> {
+    destination.status.as_ref()?.owner.as_ref()
+}
+
+/// Returns whether `owner` may replace the `stored` status: it is its own, or the `known` one of an earlier owner.
+fn may_replace(owner: &Owner, known: Option<&Owner>, stored: Option<&Owner>) -> bool {
+    stored == Some(owner) || (stored == known && stored.is_none_or(|it| it.epoch < owner.epoch))
+}
+
+fn may_pass(failure: &Failure) -> bool {
+    matches!(failure.cause.code(), None | Some(409 | 429 | 500..))
 }
 
 /// Returns the message for the Destination's status when the API server delivers no Observations.
@@ -197,6 +228,29 @@ fn source_error_message(trouble: &SourceError) -> String {
         | SourceError::NoMapping(_)
         | SourceError::RoundFailed(_) => {
             format!("the API server returns no Observations: {trouble:?}")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_last_status_replaces_none_that_another_core_has_written_since() {
+        let [earlier, between, me, rival, later] =
+            [("a", 3), ("b", 4), ("me", 5), ("c", 5), ("d", 6)].map(|(holder, epoch)| Owner {
+                holder: holder.to_owned(),
+                epoch,
+                ..Owner::default()
+            });
+        assert!(may_replace(&me, None, None));
+        assert!(may_replace(&me, Some(&earlier), Some(&earlier)));
+        assert!(may_replace(&me, Some(&earlier), Some(&me)));
+        assert!(!may_replace(&me, Some(&earlier), Some(&between)));
+        for other in [&rival, &later] {
+            assert!(!may_replace(&me, Some(&me), Some(other)));
+            assert!(!may_replace(&me, Some(other), Some(other)));
         }
     }
 }

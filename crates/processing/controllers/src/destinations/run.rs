@@ -1,5 +1,6 @@
 //! Runs the loop of one Destination: it follows Observations, has a gateway send them, and remembers how far it is.
 
+mod finishing;
 mod reading;
 
 use std::{
@@ -8,10 +9,10 @@ use std::{
 };
 
 use ::delivery::{
-    Item, Outbox, Rules,
+    Item, MessageContent, Outbox, Rules,
     answer::{Reply, Verdict, requested_delay, retry_delay, verdict},
 };
-use ::feed::SourceError;
+use ::feed::{FeedState, SourceError};
 use futures::{FutureExt as _, future::BoxFuture};
 use kube::ResourceExt as _;
 use tokio_util::sync::CancellationToken;
@@ -25,6 +26,7 @@ use super::{
     report::StatusWrite,
     skipped::EventQuota,
     status::{SendingState, SentUpTo, ready_after_answer},
+    tenure::Tenure,
     watch::new_informer,
 };
 use crate::{
@@ -36,11 +38,10 @@ use crate::{
 use api::Destination;
 use api::destination::DestinationReason;
 use base::{
-    Bucket, DestinationUid, LogId, Millis,
+    Bucket, DestinationUid, Epoch, Holder, LogId, Millis,
     wait::{await_and_clear, sleep_until},
 };
 use informer::Informer;
-use journal::batch::BatchError;
 use ops::kube::call;
 use reports::outgoing::{Answer, NotSent, SendRequest};
 
@@ -52,6 +53,9 @@ pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
 
 /// Number of successive failures from which a Destination's status reports them. Fewer mostly end by themselves.
 const REPORT_AFTER_FAILURES: u32 = 3;
+
+/// Time without a gateway from which the status says so. A bucket's new owner is accepted by the gateways sooner.
+const REPORT_NO_GATEWAY_AFTER: Duration = Duration::from_secs(1);
 
 /// A message that a gateway was asked to send, and the answer.
 struct SendResult {
@@ -81,6 +85,11 @@ pub(super) struct DestinationLoop {
     memory_share: QueueShare,
     pub(super) event_quota: EventQuota,
     gateways: GatewaySelector,
+    no_gateway_since: Option<Instant>,
+    /// The outbox's message in flight. Without a `pending_send`, a closing gateway has left it to another.
+    message: Option<MessageContent>,
+    /// True if the receiver has accepted Observations that `state.sent_up_to` doesn't cover, as within a list's page.
+    is_ahead_of_position: bool,
     /// Creation time of the newest Observation up to which all were read, or a later time from `watch_clock`.
     created_watermark: Millis,
     watch_clock: WatchClock,
@@ -96,27 +105,31 @@ pub(super) struct DestinationLoop {
     pub(super) next_status_check: Instant,
 }
 
-/// Sends the Observations of one Destination until `stop` is cancelled. `uid` is the Destination's UID: it has the type
-/// `IngestorUid` because both kinds are sharded alike.
+/// Sends the Observations of one Destination until `stop` is cancelled, and then records how far it has come.
 pub(super) async fn run(
     context: Arc<Context>,
     shared: SharedState,
-    uid: DestinationUid,
+    (uid, tenure): (DestinationUid, Tenure),
     cached: Destination,
     stop: CancellationToken,
 ) {
     let name = [cached.namespace().unwrap_or_default(), cached.name_any()];
-    // The cached Destination may lack the last status of the core that ran it before, so it is read afresh.
-    let destination = loop {
-        match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
-            Ok(destination) => break destination,
-            Err(_) if stop.is_cancelled() => return,
-            Err(_) => tokio::time::sleep(RETRY_AFTER).await,
+    tenure.wait_for_predecessor().await;
+    // The cached Destination may lack the last status of the loop before this one, so it is read afresh.
+    let reading = async {
+        loop {
+            match call::get::<Destination>(&context.client, Some(&name[0]), &name[1]).await {
+                Ok(destination) => break destination,
+                Err(_) => tokio::time::sleep(RETRY_AFTER).await,
+            }
         }
+    };
+    let Some(destination) = stop.run_until_cancelled(Box::pin(reading)).await else {
+        return;
     };
     let mut run = DestinationLoop::new(context, shared, uid, name, destination);
     stop.run_until_cancelled(Box::pin(run.run_forever())).await;
-    Box::pin(run.write_final_status()).await;
+    Box::pin(run.finish(&tenure)).await;
 }
 
 impl DestinationLoop {
@@ -164,6 +177,9 @@ impl DestinationLoop {
             event_quota: EventQuota::new(now),
             memory_share: QueueShare::new(Arc::clone(&shared.queued_bytes)),
             gateways: GatewaySelector::new(uid.clone(), Purpose::Send, state.journal_id),
+            no_gateway_since: None,
+            message: None,
+            is_ahead_of_position: false,
             created_watermark: state.sent_up_to.newest_created_at,
             watch_clock: WatchClock::default(),
             watermark_before_list: None,
@@ -198,7 +214,13 @@ impl DestinationLoop {
             let notice_at = self.queue_notice_if_due(now);
             let free_bytes = self.memory_share.update(self.outbox.bytes());
             let has_room = is_enabled && may_read && self.outbox.has_room(free_bytes);
-            let send_at = is_enabled.then(|| self.send_if_due(now.instant)).flatten();
+            self.unpin_gateway_if_all_is_sent();
+            let ownership = Arc::clone(&self.context.ownership);
+            let bucket = Bucket::of(&self.uid);
+            let owner = || ownership.owner(bucket).filter(|_| ownership.may_write());
+            let send_at = is_enabled
+                .then(|| self.send_if_due(now.instant, owner))
+                .flatten();
             if has_room {
                 self.informer.ask(now.instant);
             }
@@ -226,31 +248,47 @@ impl DestinationLoop {
     fn update_progress(&mut self) {
         if let Some(sent_up_to) = self.outbox.take_progress() {
             self.state.sent_up_to = sent_up_to;
+            self.is_ahead_of_position = false;
+        }
+    }
+
+    /// Lets any gateway send from now on, once nothing is left that only the present one would recognise as a repeat.
+    fn unpin_gateway_if_all_is_sent(&mut self) {
+        let has_answered = self.next_probe_at.is_none();
+        let is_idle = self.message.is_none() && !self.outbox.has_pending();
+        if has_answered && is_idle && matches!(self.informer.feed.state(), FeedState::Follows) {
+            self.gateways.unpin();
         }
     }
 
     /// Asks a gateway to send the next message, or a probe: an empty message that only checks that it could send.
-    /// Returns when to try again; `None` if no timer is needed. `holder` and `epoch` prove that this core is the owner.
-    fn send_if_due(&mut self, now: Instant) -> Option<Instant> {
+    /// Returns when to try again; `None` if no timer is needed. `owner` proves that the bucket is this core's.
+    fn send_if_due(
+        &mut self,
+        now: Instant,
+        owner: impl FnOnce() -> Option<(Holder, Epoch)>,
+    ) -> Option<Instant> {
         let probe_at = self.next_probe_at.filter(|_| !self.outbox.has_pending());
-        let is_due = self.outbox.is_due(now) || probe_at.is_some_and(|at| at <= now);
+        let is_due = self.has_due_message(now) || probe_at.is_some_and(|at| at <= now);
         if self.pending_send.is_some() || !is_due {
             return probe_at.filter(|at| *at > now);
         }
-        let ownership = &self.context.ownership;
-        let owner = ownership.owner(Bucket::of(&self.uid));
-        let Some((holder, epoch)) = owner.filter(|_| ownership.may_write()) else {
+        let Some((holder, epoch)) = owner() else {
             return Some(now + POLL_EVERY);
         };
         let may_fail_over = || true;
         let gateway = match self.gateways.choose(&self.context, may_fail_over) {
             Ok(gateway) => gateway,
             Err(error) => {
-                self.report_no_gateway(error);
+                if now >= *self.no_gateway_since.get_or_insert(now) + REPORT_NO_GATEWAY_AFTER {
+                    self.report_no_gateway(error);
+                }
                 return Some(now + POLL_EVERY);
             }
         };
-        let content = self.outbox.next(now).unwrap_or_default();
+        self.message = self.message.take().or_else(|| self.outbox.next(now));
+        let probe = MessageContent::default();
+        let content = self.message.as_ref().unwrap_or(&probe);
         let [namespace, name] = &self.name;
         let request = SendRequest {
             destination: self.uid.clone(),
@@ -264,22 +302,28 @@ impl DestinationLoop {
             observations: content.items.iter().map(|item| item.body.clone()).collect(),
         };
         self.state.journal_id = Some(gateway.log());
+        let has_notice = content.items.iter().any(Item::is_when_failed_notice);
+        let only_item = content
+            .items
+            .first()
+            .filter(|_| content.len() == 1 && !has_notice);
+        let only_observation = only_item.map(Item::namespaced_name);
+        let observation_count = content.len() - u64::from(has_notice);
         let sending = async move {
-            let has_notice = content.items.iter().any(Item::is_when_failed_notice);
-            let only_item = content
-                .items
-                .first()
-                .filter(|_| content.len() == 1 && !has_notice);
             SendResult {
                 journal_id: gateway.log(),
-                observation_count: content.len() - u64::from(has_notice),
+                observation_count,
                 has_notice,
-                only_observation: only_item.map(Item::namespaced_name),
+                only_observation,
                 answer: gateway.send(request).await,
             }
         };
         self.pending_send = Some(sending.boxed());
         None
+    }
+
+    fn has_due_message(&self, now: Instant) -> bool {
+        self.message.is_some() || self.outbox.is_due(now)
     }
 
     /// Sets `Ready` to false because no gateway can send. Choosing a gateway fails only in the first way below.
@@ -307,11 +351,24 @@ impl DestinationLoop {
         self.state.mark_behind(self.context.now().wall);
     }
 
-    /// Processes a gateway's result: updates the queue, the counts and the condition `Ready`. A message without
-    /// Observations is a probe, which checks the Destination's settings and doesn't contact the receiver.
+    /// Processes what a gateway's result says about that gateway, and then what it says about the message.
     fn on_send_result(&mut self, result: SendResult) {
         let now = self.context.now().instant;
-        let (journal_id, observation_count) = (result.journal_id, result.observation_count);
+        if matches!(result.answer, Err(NotSent::Closing)) {
+            // The receiver has got nothing, so this is no failure of the message, and it goes on without a backoff.
+            return self.gateways.on_closing(now, result.journal_id);
+        }
+        self.no_gateway_since = None;
+        if self.message.take().is_some() && matches!(result.answer, Err(NotSent::Unreachable(_))) {
+            self.gateways.pin();
+        }
+        self.record_result(now, result);
+    }
+
+    /// Updates the queue, the counts and the condition `Ready`. A message without Observations is a probe, which
+    /// checks the Destination's settings and doesn't contact the receiver.
+    fn record_result(&mut self, now: Instant, result: SendResult) {
+        let observation_count = result.observation_count;
         let is_probe = observation_count == 0 && !result.has_notice;
         let status = result.answer.as_ref().ok().map(|answer| answer.status);
         let (verdict, retry_after, mut condition) = match result.answer {
@@ -328,15 +385,6 @@ impl DestinationLoop {
                 (Verdict::Failed, None, condition)
             }
             Err(error) => {
-                let rejection = match &error {
-                    NotSent::Closing => BatchError::Closing,
-                    NotSent::Held { .. } | NotSent::Fenced(_) | NotSent::Unreachable(_) => {
-                        BatchError::Unreachable(error.to_string())
-                    }
-                };
-                // A closing gateway is avoided for a while. The returned error is of use only to sources.
-                let selector = &mut self.gateways;
-                drop(selector.on_rejection(now, journal_id, &rejection));
                 let condition = ConditionState::not_ok(
                     DestinationReason::GatewayUnavailable,
                     error.to_string(),
@@ -353,6 +401,7 @@ impl DestinationLoop {
                 retry_after,
             };
             let skipped = self.outbox.on_answer(now, &reply);
+            self.is_ahead_of_position |= verdict == Verdict::Accepted;
             self.update_progress();
             if result.has_notice && (verdict == Verdict::Accepted || skipped.is_some()) {
                 self.state.when_failures.end_notice(self.context.now().wall);

@@ -79,7 +79,8 @@ pub(super) struct SendingState {
     pub(super) sent_up_to: SentUpTo,
     /// Value of `resendSince` that `sent_up_to` has obeyed. The status gets both in one write.
     resent_since: Option<String>,
-    /// Journal of the gateway that sends to the Destination. The bucket's next owner continues with that gateway.
+    /// Journal of the gateway that sends to the Destination. The next loop continues with that gateway, which
+    /// recognises repeats. A last status that covers all that was sent names none.
     pub(super) journal_id: Option<LogId>,
     pub(super) behind_since: Option<Millis>,
     /// Why an expression doesn't compile.
@@ -306,8 +307,10 @@ pub(super) fn write_delay(
         return None;
     }
     let behind = |status: &DestinationStatus| status.source.as_ref()?.behind_since.clone();
+    let gateway = |status: &DestinationStatus| status.source.as_ref()?.log.clone();
     let is_urgent = without_error_texts(before) != without_error_texts(after)
         || before.to != after.to
+        || gateway(before) != gateway(after)
         || before.refused != after.refused
         || behind(before) != behind(after);
     let has_sent = before.sent != after.sent;
@@ -392,6 +395,16 @@ mod tests {
             let reached = SendingState::from_status(&destination).sent_up_to;
             assert_eq!(reached.progress.place, Some(WatchPosition::After(7)));
         }
+    }
+
+    #[test]
+    fn the_gateway_is_written_at_once() {
+        let mut state = SendingState::from_status(&destination());
+        let before = state.status(&destination(), Millis(0));
+        state.journal_id = Some(LogId(1));
+        let after = state.status(&destination(), Millis(0));
+        let delay = write_delay(Some(&before), &after, false);
+        assert_eq!(delay, Some(Duration::ZERO));
     }
 
     #[test]

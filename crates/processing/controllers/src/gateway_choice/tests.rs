@@ -105,7 +105,7 @@ fn only_a_journal_with_a_store_is_tried_again_soon_after_its_refusal() {
     );
     source.on_rejection(now, STORED, &BatchError::Closing);
     assert_eq!(choice(&mut source, with_store(STORED), now), None);
-    let soon = now + AVOID_LISTED_FOR;
+    let soon = now + AVOID_BRIEFLY_FOR;
     assert_eq!(choice(&mut source, with_store(STORED), soon), Some(STORED));
     let stopping = || vec![Arc::new(Candidate(STORED, JournalRole::Only)) as _];
     assert_eq!(choice(&mut source, stopping(), soon), None);
@@ -122,4 +122,51 @@ fn messages_go_by_way_of_a_local_journal_even_if_it_accepts_nothing() {
         let chosen = choice(&mut destination, with_store(STORED), SystemClock.instant());
         assert_eq!(chosen, Some(LOCAL));
     }
+}
+
+fn without_store(logs: &[u32]) -> Vec<Arc<dyn Gateway>> {
+    let gateway = |log: &u32| Arc::new(Candidate(LogId(*log), JournalRole::Only)) as _;
+    logs.iter().map(gateway).collect()
+}
+
+#[test]
+fn a_destination_waits_only_for_a_gateway_that_may_know_a_repeat() {
+    let (mut destination, now) = (
+        selector(Purpose::Send, Some(LogId(1))),
+        SystemClock.instant(),
+    );
+    let chosen = |destination: &mut GatewaySelector, log, now| {
+        choice(destination, without_store(&[log]), now) == Some(LogId(log))
+    };
+    assert!(!chosen(&mut destination, 2, now));
+    destination.unpin();
+    assert!(chosen(&mut destination, 2, now));
+    assert!(chosen(&mut destination, 3, now));
+    destination.pin();
+    assert!(!chosen(&mut destination, 4, now));
+    assert!(chosen(&mut destination, 4, now + FAILOVER_AFTER));
+    assert!(!destination.is_pinned());
+}
+
+#[test]
+fn a_destination_leaves_a_closing_gateway_at_once_and_finds_it_after_its_restart() {
+    let (mut destination, now) = (
+        selector(Purpose::Send, Some(LogId(1))),
+        SystemClock.instant(),
+    );
+    let mut after_closing = |log, now| {
+        destination.on_closing(now, LogId(log));
+        choice(&mut destination, without_store(&[1, 2]), now)
+    };
+    assert_eq!(after_closing(1, now), Some(LogId(2)));
+    assert_eq!(after_closing(2, now), None);
+    assert_eq!(after_closing(2, now + AVOID_BRIEFLY_FOR), Some(LogId(1)));
+}
+
+#[test]
+fn a_source_waits_also_for_the_journal_that_it_has_chosen_itself() {
+    let (mut source, now) = (selector(Purpose::Append, None), SystemClock.instant());
+    let first = choice(&mut source, without_store(&[1]), now);
+    assert_eq!(first, Some(LogId(1)));
+    assert_eq!(choice(&mut source, without_store(&[2]), now), None);
 }

@@ -68,6 +68,60 @@ fn active_in_two_logs() -> (OwnedBuckets, u64, u64) {
 }
 
 #[test]
+fn a_held_bucket_keeps_its_claims_and_is_released_after_its_last_hold() {
+    let (mut owned, ..) = active_in_two_logs();
+    assert!(owned.begin_hold(BUCKET) && owned.begin_hold(BUCKET));
+    let drains = [Action::Drain(A, BUCKET), Action::Drain(B, BUCKET)];
+    assert_eq!(owned.release(BUCKET, Epoch(5), now()), drains);
+    assert!(!owned.begin_hold(BUCKET));
+    assert_eq!(owned.on_queues_ended(A, BUCKET), []);
+    let expired = owned.expire_releases(now() + RELEASE_TIMEOUT, |_| true);
+    assert_eq!(expired, Default::default());
+    assert_eq!(owned.end_hold(BUCKET), []);
+    assert_eq!(owned.epoch(BUCKET), None);
+    let owner = Some((holder("me#1"), Epoch(5)));
+    assert_eq!(owned.finishing_owner(BUCKET), owner);
+
+    assert_eq!(owned.end_hold(BUCKET), drains);
+    assert_eq!(owned.on_queues_ended(A, BUCKET), [Action::Stop(A, BUCKET)]);
+    assert_eq!(notices(&mut owned), []);
+    owned.on_queues_ended(B, BUCKET);
+    assert_eq!(notices(&mut owned), [released(5)]);
+    assert_eq!(owned.finishing_owner(BUCKET), None);
+    assert!(!owned.has_holds());
+}
+
+#[test]
+fn a_hold_delays_a_release_also_without_journals() {
+    let (mut owned, _) = subscribed();
+    owned.acquire(BUCKET, Epoch(5));
+    assert!(owned.begin_hold(BUCKET));
+    owned.release(BUCKET, Epoch(5), now());
+    assert_eq!(notices(&mut owned), []);
+    owned.end_hold(BUCKET);
+    assert_eq!(notices(&mut owned), [released(5)]);
+}
+
+#[test]
+fn a_hold_gives_a_stale_owner_no_right_to_write() {
+    let losses: [fn(&mut OwnedBuckets); 4] = [
+        |owned| drop(owned.drop_bucket(BUCKET)),
+        |owned| drop(owned.set_holder(Some(holder("me#2")))),
+        |owned| drop(owned.on_fenced(A, &fenced(BUCKET, 6, "other#1"))),
+        |owned| assert!(owned.report_if_superseded(BUCKET, Epoch(5), &holder("other#1"))),
+    ];
+    for (lose, is_releasing) in losses.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let (mut owned, ..) = active_in_two_logs();
+        assert!(owned.begin_hold(BUCKET));
+        if is_releasing {
+            owned.release(BUCKET, Epoch(5), now());
+        }
+        lose(&mut owned);
+        assert_eq!(owned.finishing_owner(BUCKET), None);
+    }
+}
+
+#[test]
 fn many_buckets_are_one_claim_for_each_log() {
     let (mut owned, a) = subscribed();
     for bucket in 0..341 {

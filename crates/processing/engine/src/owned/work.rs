@@ -141,6 +141,18 @@ impl BucketState {
         (self.releasing.is_none() && !is_refused).then_some(self.epoch)
     }
 
+    /// Returns the epoch for finishing work, also during a release; `None` if anything has named a newer owner.
+    pub(super) fn finishing_epoch(&self) -> Option<Epoch> {
+        self.reported_owners.is_empty().then_some(self.epoch)
+    }
+
+    pub(super) fn drain_actions(&self, bucket: Bucket) -> Vec<Action> {
+        let active = self.claims.iter().filter(|(_, claim)| claim.is_active());
+        active
+            .map(|(journal, _)| Action::Drain(*journal, bucket))
+            .collect()
+    }
+
     pub(super) fn stop_actions(self, bucket: Bucket) -> impl Iterator<Item = Action> {
         let journals = self.claims.into_keys();
         journals.map(move |journal| Action::Stop(journal, bucket))
