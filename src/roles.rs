@@ -19,6 +19,7 @@ mod gateway_status;
 mod history_limit;
 mod ingress;
 mod journal_routes;
+mod knowledge;
 mod left_store;
 mod map;
 mod open_files;

@@ -10,7 +10,7 @@ use super::{
     error::Error,
     history_limit::{self, LimitSource},
     ingress::{self, AdminTokens, Ingress},
-    process, regions,
+    knowledge, process, regions,
     retirement::{self, GatewayRetirement},
     ring,
     stored::{self, MountedStore, Neighbours},
@@ -134,17 +134,17 @@ async fn start(
     let choice = store.as_ref().map(|store| &store.choice);
     let served = ingress.serve_journal(config, Arc::clone(&credentials), choice, &base);
     let journal_port = served.await?;
-    let journal_address = journal_port.address.clone();
     let sessions = teams::watch_sessions(config, &ingress, client.clone(), &base);
     let neighbours = Neighbours {
         ingress: Arc::clone(&ingress),
-        journal_port,
+        journal_port: journal_port.clone(),
         tokens: tokens.clone(),
         sessions: sessions.clone(),
         ring: ring.clone(),
     };
     let start_stored = |store| MountedStore::start(store, neighbours, is_retired, config);
     let stored = store.map(start_stored).transpose()?;
+    knowledge::tell_cores(config, &journal_port, ring.as_ref(), stored.as_ref());
     let teams_address =
         teams::serve(config, credentials, sessions, &ingress, stored.as_ref()).await?;
     let (region_address, region_routes) =
@@ -170,7 +170,7 @@ async fn start(
         base,
         ingress,
         stored,
-        journal_address,
+        journal_address: journal_port.address,
         region_address,
         teams_address,
         retirement,

@@ -218,7 +218,9 @@ impl Ingress {
     fn list_for_cores(&self, served: Served, choice: Option<&Arc<JournalChoice>>) -> Journals {
         let log = self.local.wal.log();
         let Some(choice) = choice.cloned() else {
-            return Journals::new(served, log, Arc::new(|| false), &self.tasks);
+            let (final_marks, wal) = (Arc::clone(&self.final_marks), Arc::clone(&self.local.wal));
+            let is_idle = Arc::new(move || final_marks.has_left() && wal.stats().backlog == 0);
+            return Journals::new(served, log, is_idle, &self.tasks);
         };
         let draining = self.gateway.draining();
         let is_accepting: Check =

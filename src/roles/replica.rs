@@ -10,6 +10,7 @@
 mod address;
 mod joining;
 mod journals;
+mod leaving;
 mod lost_gateways;
 mod work;
 
@@ -18,7 +19,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use ::kube::Client;
 use axum::Router;
 use tokio::sync::mpsc;
-use tracing::{debug, error, warn};
+use tracing::{debug, warn};
 
 use super::{
     base::ProcessContext,
@@ -139,6 +140,7 @@ impl Replica {
         let gateways = fleet.gateways.iter().flat_map(|text| text.split(','));
         let gateways = gateways.map(|entry| entry.trim().to_owned()).collect();
         let contacts = replica.follow_gateways(gateways, credentials);
+        replica.join(base, Some(Arc::clone(&contacts)));
         replica.mark_lost_gateways(config, base, client, contacts)?;
         Ok(replica)
     }
@@ -156,6 +158,7 @@ impl Replica {
         let (clients, engine_threads) = (Clients::sharing(client), None);
         let (replica, _) = Self::start(config, base, clients, engine_threads, pod, files).await?;
         replica.engine.attach(Arc::new(ingress.local_source()));
+        replica.join(base, None);
         Ok(replica)
     }
 
@@ -172,7 +175,8 @@ impl Replica {
         let (clients, engine_threads) = (Clients::sharing(client), None);
         let (replica, credentials) =
             Self::start(config, base, clients, engine_threads, pod, files).await?;
-        replica.follow_gateways(vec![journal_address], credentials);
+        let contacts = replica.follow_gateways(vec![journal_address], credentials);
+        replica.join(base, Some(contacts));
         Ok(replica)
     }
 
@@ -188,8 +192,6 @@ impl Replica {
     ) -> Result<(Self, Arc<Credentials>), Error> {
         let tasks = threads.as_ref().map_or_else(Tasks::new, Threads::tasks);
         let fleet_tasks = Tasks::new();
-        let gate = base.readiness.gate(FLEET_GATE);
-        gate.shut(joining::JOINING);
         let dependencies = Ports {
             client: clients.engine,
             clock: Arc::clone(&base.clock),
@@ -234,8 +236,6 @@ impl Replica {
             pod: pod.to_owned(),
             region: config.fleet.region.clone(),
         });
-        let joining = joining::run(admin_view.fleet.clone(), engine.clone(), gate);
-        fleet_tasks.spawn_until_stopped("replica: joining", joining);
         let replica = Self {
             engine,
             admin_view,
@@ -271,42 +271,6 @@ impl Replica {
             task = self.tasks.wait_for_panic() => Error::Panicked(task),
             task = self.fleet_tasks.wait_for_panic() => Error::Panicked(task),
             () = engine_stopped.cancelled() => Error::EngineStopped,
-        }
-    }
-
-    /// Stops the replica within `grace`: it gives its buckets to other replicas if there are any, finishes the events
-    /// that it processes, and leaves the fleet.
-    pub(super) async fn stop(&self, grace: Duration) {
-        let fleet = &self.admin_view.fleet;
-        fleet.input(Input::Drain);
-        let ended = fleet.ended();
-        let handover_time = grace * 3 / 4;
-        let handed_over = async {
-            let engine_stopped = self.engine.stopped();
-            tokio::select! {
-                biased;
-                () = ended.cancelled() => {}
-                // A coordination task has panicked, so ownership is unknown and the engine must stop writing.
-                task = self.fleet_tasks.wait_for_panic() => {
-                    error!(%task, "coordination has ended; other cores take over the work of this one");
-                    let may_write = false;
-                    self.engine.gate(may_write);
-                }
-                () = engine_stopped.cancelled() => {}
-            }
-        };
-        if tokio::time::timeout(handover_time, handed_over)
-            .await
-            .is_err()
-        {
-            warn!(
-                "the fleet did not take everything over in time; what is left is taken over later"
-            );
-        }
-        self.engine.drain(grace / 8).await;
-        for tasks in [&self.fleet_tasks, &self.tasks] {
-            // `stop` logs tasks that don't end; they are cut off with the process.
-            tasks.stop(grace / 16).await.ok();
         }
     }
 }

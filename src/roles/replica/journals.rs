@@ -18,6 +18,7 @@ impl Replica {
         let contacts = Arc::<Contacts>::default();
         let mut changes = resolve::follow(entries, network, Arc::clone(&contacts), &self.tasks);
         let engine = self.engine.clone();
+        engine.set_contacts(Arc::clone(&contacts));
         self.tasks.spawn("replica: logs", async move {
             while let Some(change) = changes.recv().await {
                 match change.client {
@@ -35,6 +36,7 @@ impl Replica {
 
 fn role_of(client: &Remote) -> JournalRole {
     match client.is_accepting() {
+        None if client.is_idle() => JournalRole::LeftEmpty,
         None => JournalRole::Only,
         Some(is_accepting) if client.is_stored() => JournalRole::Stored {
             is_accepting,

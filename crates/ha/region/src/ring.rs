@@ -16,6 +16,7 @@
 //!
 //! Nobody votes. Gateways whose views differ store a repeated delivery twice, and lose nothing.
 
+mod addresses;
 mod batches;
 mod body;
 mod connection;
@@ -33,7 +34,7 @@ use std::{
     collections::BTreeMap,
     fmt,
     net::SocketAddr,
-    sync::{Arc, Weak},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
@@ -60,11 +61,7 @@ use base::{
 };
 use ops::metrics::Registrar;
 pub use proto::region::{SenderAnswer, SenderReply};
-use remote::{
-    gateway_ring::GatewayRing,
-    lookup::GatewayNames,
-    resolve::{LOOKUP_INTERVAL, Peers},
-};
+use remote::{gateway_ring::GatewayRing, resolve::Peers};
 
 /// Time for which a gateway waits for an owner without a store, before it stores an event itself. Slack waits 3 s.
 pub const STORE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -166,6 +163,9 @@ pub struct Ring {
     gateways_per_endpoint: usize,
     /// Random, so that the gateway recognises its own address.
     process: u64,
+    /// Where it serves the other gateways, and its port for cores. Each is empty until that port is open.
+    own_address: OnceLock<SocketAddr>,
+    journal_port: OnceLock<u16>,
     /// Weak, since the gateway has the ring.
     host: Weak<dyn RingHost>,
     dialer: Arc<dyn Dialer>,
@@ -204,6 +204,9 @@ impl Ring {
         let dialer = Arc::new(TlsDialer(Arc::clone(&credentials)));
         let (ring, routes) =
             Self::without_peers(options, host, dialer, deps.clock, &tasks, registry)?;
+        if let Ok(address) = listener.local_addr() {
+            ring.own_address.get_or_init(|| address);
+        }
         let network = Peers::new(Arc::clone(&credentials));
         let gateway = ExpectedPeer::role(Role::Gateway);
         ::peer::serve(
@@ -238,6 +241,8 @@ impl Ring {
             node: options.node,
             gateways_per_endpoint: options.gateways_per_endpoint,
             process: rand::random(),
+            own_address: OnceLock::new(),
+            journal_port: OnceLock::new(),
             host: Arc::downgrade(&host),
             dialer,
             clock,
@@ -260,8 +265,10 @@ impl Ring {
     }
 
     pub fn add_peer(self: &Arc<Self>, address: SocketAddr) {
-        let peer = Peer::start(address, self);
-        self.roster.lock().peers.insert(address, peer);
+        let peers = &mut self.roster.lock().peers;
+        peers
+            .entry(address)
+            .or_insert_with(|| Peer::start(address, self));
     }
 
     /// Returns the other gateway that owns a delivery. `None`: this one does, or the ring has no member.
@@ -302,23 +309,6 @@ impl Ring {
             copy_problem: it.copy_problem,
         };
         gateways.into_iter().map(entry).collect()
-    }
-
-    async fn follow_addresses(self: &Arc<Self>, entries: Vec<String>, network: &Peers) -> ! {
-        let mut names = GatewayNames::new(entries);
-        loop {
-            let diff = names.look_up(network).await;
-            for address in diff.removed {
-                if let Some(peer) = self.roster.lock().peers.remove(&address) {
-                    peer.stop.cancel();
-                }
-            }
-            for address in diff.added {
-                self.add_peer(address);
-            }
-            self.update_members();
-            tokio::time::sleep(LOOKUP_INTERVAL).await;
-        }
     }
 
     async fn follow_own_membership(&self, host: &dyn RingHost) -> ! {

@@ -1,5 +1,5 @@
 //! Finds the gateways whose journals a core reads. The flag `--gateways` has their addresses, or a DNS name whose
-//! every answer is a gateway, and names are looked up again and again.
+//! every answer is a gateway, and names are looked up again and again. Gateways name the others that they reach.
 
 mod gateway;
 pub(crate) mod roster;
@@ -82,11 +82,10 @@ pub fn follow(
     let stop = tasks.token();
     let clients = Arc::<Clients>::default();
     let resolver = Resolver {
-        names: GatewayNames::new(entries),
-        network,
+        network: Arc::clone(&network),
         tasks: tasks.clone(),
         gateways: BTreeMap::new(),
-        contacts,
+        contacts: Arc::clone(&contacts),
         clients: Arc::clone(&clients),
     };
     let publisher = RoutePublisher {
@@ -99,6 +98,7 @@ pub fn follow(
         tokio::select! {
             biased;
             () = stop.cancelled() => {}
+            never = look_up_regularly(entries, &*network, &contacts) => never,
             never = resolver.run() => never,
             () = publisher.run() => {}
         }
@@ -112,8 +112,16 @@ fn lookup_ticks() -> tokio::time::Interval {
     ticks
 }
 
+async fn look_up_regularly(entries: Vec<String>, network: &dyn Network, contacts: &Contacts) -> ! {
+    let (mut names, mut ticks) = (GatewayNames::new(entries), lookup_ticks());
+    loop {
+        ticks.tick().await;
+        let diff = names.look_up(network).await;
+        contacts.note_lookup(&diff.added, &diff.removed);
+    }
+}
+
 struct Resolver {
-    names: GatewayNames,
     network: Arc<dyn Network>,
     tasks: Tasks,
     /// Dropping an entry ends the tasks of its address, which take their clients away.
@@ -124,33 +132,30 @@ struct Resolver {
 
 impl Resolver {
     async fn run(mut self) -> ! {
-        let mut ticks = lookup_ticks();
         loop {
-            ticks.tick().await;
-            self.resolve_addresses().await;
+            self.contacts.changed.notified().await;
+            self.follow_addresses();
         }
     }
 
-    /// Resolves all entries of `--gateways`, connects to new addresses, and leaves those that are gone.
-    async fn resolve_addresses(&mut self) {
-        let diff = self.names.look_up(&*self.network).await;
-        for address in diff.removed {
+    /// Connects to new addresses, and leaves those that are gone.
+    fn follow_addresses(&mut self) {
+        let wanted = self.contacts.follow_wanted();
+        for (address, _task) in self.gateways.extract_if(.., |it, _| !wanted.contains(it)) {
             info!(%address, "a gateway's address is gone");
-            self.gateways.remove(&address);
-            self.contacts.remove(address);
         }
-        for address in diff.added {
-            info!(%address, "a gateway's address appeared");
-            self.contacts.add(address);
-            let gateway = Gateway {
-                address,
-                contacts: Arc::clone(&self.contacts),
-                channel: self.network.channel(address),
-                clients: Arc::clone(&self.clients),
-                tasks: self.tasks.clone(),
-            };
-            self.gateways
-                .insert(address, gateway.start(Arc::clone(&self.network)));
+        for address in wanted {
+            self.gateways.entry(address).or_insert_with(|| {
+                info!(%address, "a gateway's address appeared");
+                let gateway = Gateway {
+                    address,
+                    contacts: Arc::clone(&self.contacts),
+                    channel: self.network.channel(address),
+                    clients: Arc::clone(&self.clients),
+                    tasks: self.tasks.clone(),
+                };
+                gateway.start(Arc::clone(&self.network))
+            });
         }
     }
 }

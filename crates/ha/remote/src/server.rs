@@ -29,7 +29,7 @@ use super::{
 use base::{Bucket, Holder, tasks::Tasks};
 use journal::SubscriptionError;
 use peer::PeerIdentity;
-use reports::Source;
+use reports::{Source, pace::Subject};
 
 /// Maximum number of messages that wait to be sent on one connection: 4 MiB, with at most 256 KiB each as usual.
 const SEND_QUEUE_LENGTH: usize = 16;
@@ -215,7 +215,7 @@ impl pb::journal_server::Journal for Served {
         Ok(Response::new(response))
     }
 
-    /// Answers a core's asks about those Destinations whose buckets the `ShardMap` gives to no other core.
+    /// Answers a core's asks. Those about a rate limit are left out if the `ShardMap` gives their bucket to another core.
     async fn pace(
         &self,
         request: Request<pb::PaceRequest>,
@@ -227,7 +227,8 @@ impl pb::journal_server::Journal for Served {
         request.asks.retain(|ask| {
             let bucket = Bucket::of(&ask.destination);
             let owner = self.shared.shard_map.bucket(bucket);
-            view::fenced_by_shard_map(owner, &request.holder, bucket, ask.epoch).is_none()
+            matches!(ask.subject, Subject::Order(..))
+                || view::fenced_by_shard_map(owner, &request.holder, bucket, ask.epoch).is_none()
         });
         let answer = self.shared.journal.pace(request).await;
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;

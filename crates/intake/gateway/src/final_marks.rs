@@ -50,6 +50,7 @@ struct State {
     drained_at: Option<Millis>,
     /// Queues that get final marks. The file has them.
     final_queues: BTreeSet<QueueId>,
+    has_left: bool,
 }
 
 #[derive(Debug)]
@@ -120,6 +121,12 @@ impl FinalMarks {
         })
     }
 
+    /// Returns whether the gateway has finished its last request, and its next process will wait for the cores that
+    /// have asked this one.
+    pub fn has_left(&self) -> bool {
+        self.state.lock().has_left
+    }
+
     /// Makes the marks final from now on. The gateway must have finished its last request.
     pub fn leave(&self) {
         let mut state = self.state.lock();
@@ -131,6 +138,7 @@ impl FinalMarks {
             .chain(&state.unrenewed)
             .cloned()
             .collect();
+        state.has_left = queues.is_empty();
         drop(state);
         if queues.is_empty() {
             return;
@@ -140,7 +148,10 @@ impl FinalMarks {
         let stored = write_private(&path, text.as_bytes())
             .and_then(|()| fs::File::open(&self.journal_dir)?.sync_all());
         match stored {
-            Ok(()) => self.state.lock().final_queues = queues,
+            Ok(()) => {
+                let mut state = self.state.lock();
+                (state.final_queues, state.has_left) = (queues, true);
+            }
             Err(error) => {
                 warn!(path = %path.display(), %error, "can't write the file; ordered events wait while this gateway is away");
             }
@@ -194,9 +205,8 @@ mod tests {
                 ..Marks::default()
             };
             PaceAnswer {
-                usages: Vec::new(),
                 marks: vec![(IngestorUid("i/billing".into()), marks)],
-                time: Millis(0),
+                ..PaceAnswer::default()
             }
         }
     }

@@ -242,6 +242,12 @@ impl StoredJournals {
         &self.recovery
     }
 
+    /// Returns the names of the journals that are known to be in the store, and whether those are all.
+    pub fn journal_names(&self) -> (Vec<String>, bool) {
+        let keeper = self.keeper.get();
+        keeper.map(Keeper::journal_names).unwrap_or_default()
+    }
+
     pub fn open_journals(&self) -> Vec<Arc<ServedJournal>> {
         self.open.read().values().cloned().collect()
     }

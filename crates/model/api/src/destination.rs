@@ -2,6 +2,7 @@
 
 mod brokers;
 mod forward;
+mod order;
 mod reason;
 mod selector;
 mod subscribers;
@@ -11,6 +12,7 @@ pub use brokers::{
     SecretName,
 };
 pub use forward::{Http, MAX_HEADER_VALUE, OAuth2, Pace, RateLimit, RequestHeader, RetryOn};
+pub use order::{ABANDONED_ANNOTATION, AwaitedJournal, MAX_AWAITED_JOURNALS, abandoned_journals};
 pub use reason::DestinationReason;
 pub use selector::{LabelOperator, LabelRequirement, NamespaceSelector};
 pub use subscribers::{
@@ -361,6 +363,10 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = MAX_LISTED_SUBSCRIBERS), extend("x-kubernetes-list-type" = "atomic"))]
     pub away_subscribers: Vec<AwaySubscriber>,
+    /// The journals that may have ordered events for the Destination. While one is silent, later events wait.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_AWAITED_JOURNALS), extend("x-kubernetes-list-type" = "atomic"))]
+    pub awaited_journals: Vec<AwaitedJournal>,
     /// Observations that the receiver has refused. They are skipped, and only `resendSince` sends them again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refused: Option<Refusals>,

@@ -17,6 +17,7 @@ use api::Owner;
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use journal::batch::{Batch, BatchCounts, BatchError};
 use ops::kube::accounts::CoreAccount;
+use remote::contacts::Hearsay;
 use reports::{
     facts::IngestorState,
     outgoing::{Answer, NotSent, SendRequest},
@@ -56,6 +57,30 @@ pub trait Ownership: Send + Sync {
 
     /// Returns the gateways that this core has reached in the last two minutes, except idle ones that have left.
     fn recent_gateways(&self) -> Vec<RecentGateway>;
+
+    /// Returns the journals to which this core has a connection, and those that have left in the last hour.
+    fn known_journals(&self) -> Vec<KnownJournal>;
+
+    fn hearsay(&self) -> Hearsay;
+}
+
+#[derive(Clone, Debug)]
+pub struct KnownJournal {
+    pub log: LogId,
+    pub name: Arc<str>,
+    pub role: JournalRole,
+    pub link: JournalLink,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JournalLink {
+    /// The journal is in this process, so no other core ever reaches it.
+    InProcess,
+    Reachable,
+    /// Its gateway still has an address, at which it doesn't answer.
+    Unreachable,
+    /// No gateway offers it.
+    Left,
 }
 
 #[derive(Clone)]

@@ -8,6 +8,7 @@
 //!
 //! The pure `delivery` decides what is sent when. A core that takes over goes on from the position in the status.
 
+mod awaited_message;
 mod away;
 mod feedback;
 mod forwarded;
@@ -45,8 +46,8 @@ use kube::{
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-pub use self::metrics::Metrics;
-use self::{pacing::Pacer, tenure::Tenures};
+use self::tenure::Tenures;
+pub use self::{metrics::Metrics, pacing::Pacer};
 use crate::{Context, loops::ControlLoops};
 use api::{Destination, destination::Subscribers};
 use base::{Bucket, DestinationUid, IngestorUid};
@@ -67,12 +68,12 @@ struct SharedState {
     /// Size of the Observations in the queues of all Destinations, in bytes.
     queued_bytes: Arc<Mutex<usize>>,
     pacer: Arc<Pacer>,
+    destinations: reflector::Store<DeserializeGuard<Destination>>,
 }
 
 /// Watches Destinations, and runs one delivery task for each whose bucket (shard) this core owns, until the core begins
 /// to shut down. A task restarts with each new generation of its Destination.
-pub async fn manage(context: Arc<Context>, metrics: Metrics) {
-    let pacer = Arc::new(Pacer::new(context.clock.instant()));
+pub async fn manage(context: Arc<Context>, pacer: Arc<Pacer>, metrics: Metrics) {
     let (pacing, stop) = (Arc::clone(&pacer), context.stop.clone());
     let own_context = Arc::clone(&context);
     context.tasks.spawn("engine: pacing", async move {
@@ -91,6 +92,7 @@ pub async fn manage(context: Arc<Context>, metrics: Metrics) {
         watches: SharedWatches::default(),
         queued_bytes: Arc::default(),
         pacer,
+        destinations: store.clone(),
     };
     let (mut buckets, mut full_pass_at) = (context.ownership.owned(), context.clock.instant());
     let (mut bucket_changes, mut tenures) = (context.ownership.changes(), Tenures::default());

@@ -9,6 +9,8 @@ pub enum JournalRole {
     /// The only journal of a gateway without a store.
     #[default]
     Only,
+    /// The same, once its gateway has stopped as planned, without any event.
+    LeftEmpty,
     /// The journal on the volume of a gateway with a store.
     Local {
         is_accepting: bool,
@@ -26,7 +28,7 @@ pub enum JournalRole {
 impl JournalRole {
     #[must_use]
     pub const fn has_store(self) -> bool {
-        !matches!(self, Self::Only)
+        !matches!(self, Self::Only | Self::LeftEmpty)
     }
 
     #[must_use]
@@ -36,14 +38,14 @@ impl JournalRole {
 
     #[must_use]
     pub const fn is_idle(self) -> bool {
-        matches!(self, Self::Local { is_idle: true, .. })
+        matches!(self, Self::Local { is_idle: true, .. } | Self::LeftEmpty)
     }
 
     /// Returns whether its gateway has said that new events go elsewhere.
     #[must_use]
     pub const fn refuses_events(self) -> bool {
         match self {
-            Self::Only => false,
+            Self::Only | Self::LeftEmpty => false,
             Self::Local { is_accepting, .. } | Self::Stored { is_accepting, .. } => !is_accepting,
         }
     }
@@ -52,9 +54,16 @@ impl JournalRole {
     #[must_use]
     pub const fn forwards_nothing(self) -> bool {
         match self {
-            Self::Only => false,
+            Self::Only | Self::LeftEmpty => false,
             Self::Local { is_idle, .. } => is_idle,
             Self::Stored { is_withdrawn, .. } => is_withdrawn,
         }
     }
+}
+
+/// Returns the least number of replicas at which a `StatefulSet` has this Pod. `None`: its name has no ordinal.
+#[must_use]
+pub fn replicas_including(pod: &str) -> Option<u32> {
+    let (_, ordinal) = pod.rsplit_once('-')?;
+    ordinal.parse::<u32>().ok()?.checked_add(1)
 }

@@ -23,5 +23,7 @@ pub mod sessions;
 pub mod sources;
 pub mod watched;
 
-pub use context::{Context, Gateway, ObservationRoom, Ownership, RecentGateway};
-pub use journal_role::{JournalRole, LOCAL_SUFFIX};
+pub use context::{
+    Context, Gateway, JournalLink, KnownJournal, ObservationRoom, Ownership, RecentGateway,
+};
+pub use journal_role::{JournalRole, LOCAL_SUFFIX, replicas_including};

@@ -10,10 +10,11 @@ use tokio::sync::{OnceCell, watch};
 use crate::{log::GatewayJournal, presence, shared::Shared, start::Options};
 use base::{Bucket, Epoch, Holder, IngestorUid, LogId, tasks::Tasks, time::Clock};
 use controllers::{
-    Context, Gateway, JournalRole, Ownership, RecentGateway, destinations, remediation, sessions,
-    sources,
+    Context, Gateway, JournalRole, KnownJournal, Ownership, RecentGateway, destinations,
+    remediation, sessions, sources,
 };
 use journal::batch::{Batch, BatchCounts, BatchError};
+use remote::contacts::Hearsay;
 use reports::{
     facts::IngestorState,
     outgoing::{Answer, NotSent, SendRequest},
@@ -45,7 +46,8 @@ pub(super) fn spawn(
         stop: shared.stop.clone(),
     });
     let metrics = destinations::Metrics::register(registry)?;
-    let destinations = destinations::manage(Arc::clone(&context), metrics);
+    let destinations =
+        destinations::manage(Arc::clone(&context), Arc::clone(&shared.pacer), metrics);
     tasks.spawn("engine: destinations", destinations);
     let metrics = remediation::Metrics::register(registry)?;
     let remediation = remediation::manage(Arc::clone(&context), metrics);
@@ -112,6 +114,15 @@ impl Ownership for Shared {
 
     fn recent_gateways(&self) -> Vec<RecentGateway> {
         self.journals.recent_gateways(self.clock.instant())
+    }
+
+    fn known_journals(&self) -> Vec<KnownJournal> {
+        self.journals.known()
+    }
+
+    fn hearsay(&self) -> Hearsay {
+        let contacts = self.contacts.get();
+        contacts.map(|it| it.hearsay()).unwrap_or_default()
     }
 }
 

@@ -1,8 +1,9 @@
 //! Keeps the state that all parts of an engine share, such as the attached journals and the owned buckets.
 
-use std::sync::{Arc, atomic::AtomicU64};
+use std::sync::{Arc, OnceLock, atomic::AtomicU64};
 
 use controllers::{
+    destinations::Pacer,
     ingestors::{Ingestors, Namespaces},
     sources::Sources,
 };
@@ -29,11 +30,15 @@ use super::{
     writer::Writer,
 };
 use pacing::{account::WriteStates, limiter::Limiter};
+use remote::contacts::Contacts;
 use resources::observations::Observations;
 
 #[derive(Debug)]
 pub(super) struct Shared {
     pub(super) journals: Journals,
+    /// Empty if the only journal is in this process.
+    pub(super) contacts: OnceLock<Arc<Contacts>>,
+    pub(super) pacer: Arc<Pacer>,
     pub(super) owned: Mutex<OwnedBuckets>,
     pub(super) notice_queued: Notify,
     pub(super) release_started: Notify,
@@ -89,6 +94,8 @@ impl Shared {
         );
         Ok(Self {
             journals: Journals::new(clock.instant()),
+            contacts: OnceLock::new(),
+            pacer: Arc::new(Pacer::new(clock.instant())),
             owned: Mutex::default(),
             notice_queued: Notify::new(),
             release_started: Notify::new(),

@@ -43,6 +43,7 @@ use super::{
     shared::Shared,
     standby, storage, watch,
 };
+use remote::contacts::Contacts;
 
 /// Names of the readiness gates: the first list of Ingestors is complete, and events can be processed.
 pub const GATES: [&str; 2] = ["ingestors", "events"];
@@ -262,6 +263,19 @@ impl Handle {
     pub fn set_region(&self, region: &str) {
         let mut own = self.shared.region.lock();
         region.clone_into(&mut own);
+    }
+
+    /// Lets ordered events wait for the journals and gateways of which only other gateways tell.
+    pub fn set_contacts(&self, contacts: Arc<Contacts>) {
+        self.shared.contacts.get_or_init(|| contacts);
+    }
+
+    /// Returns whether this core still lets the ordered events of a Destination pass, and no other core does yet.
+    #[must_use]
+    pub fn coordinates_order(&self) -> bool {
+        self.shared
+            .pacer
+            .coordinates_order(self.shared.clock.instant())
     }
 
     /// Begins to use a gateway's journal, and claims all owned buckets in it. Replaces a journal with the same id.

@@ -1,6 +1,12 @@
 //! Serves a journal and its gateway's facts to a core in the same process, or to the server for remote ones.
 
-use std::{future::ready, sync::Arc};
+use std::{
+    future::ready,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use tokio::sync::watch;
@@ -10,9 +16,9 @@ use crate::{
     Deliveries, IngestorStates, News, NewsCursor, Queues,
     facts::{FactSource, IngestorState},
     outgoing::{Answer, NotSent, SendRequest, Sender},
-    pace::{PaceAnswer, PaceRequest, Paced},
+    pace::{Ask, PaceAnswer, PaceRequest, Paced, Subject},
 };
-use base::{DestinationUid, Epoch, Holder, IngestorUid, LogId, Millis};
+use base::{BUCKETS, Bucket, DestinationUid, Epoch, Holder, IngestorUid, LogId, Millis};
 use journal::{
     Journal, SpecText, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
@@ -29,6 +35,8 @@ pub struct Local {
     draining: CancellationToken,
     destination_sender: Option<Arc<dyn Sender>>,
     paced: Option<Arc<dyn Paced>>,
+    /// By bucket: the highest epoch under which an owner has passed bounds.
+    ordering_epochs: Arc<[AtomicU64]>,
 }
 
 impl Local {
@@ -43,6 +51,7 @@ impl Local {
             draining: CancellationToken::new(),
             destination_sender: None,
             paced: None,
+            ordering_epochs: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
         }
     }
 
@@ -82,6 +91,27 @@ impl Local {
             Err(BatchError::Fenced(fenced)) => Err(fenced.into()),
             Err(BatchError::Closing) => Err(NotSent::Closing),
             _ => Ok(()),
+        }
+    }
+
+    /// Only the owner deals a rate limit. Marks need no lock, so a former owner may pass them on until a later one does.
+    async fn may_ask(&self, holder: &Holder, ask: &Ask) -> bool {
+        let owned = self.check_owner(&ask.destination, holder, ask.epoch).await;
+        let bucket = usize::from(Bucket::of(&ask.destination).0);
+        let (Subject::Order(_, bounds), Some(latest)) =
+            (&ask.subject, self.ordering_epochs.get(bucket))
+        else {
+            return owned.is_ok();
+        };
+        match owned {
+            Ok(()) => {
+                if bounds.is_some() {
+                    latest.fetch_max(ask.epoch.0, Ordering::Relaxed);
+                }
+                true
+            }
+            Err(NotSent::Closing) => false,
+            Err(_fenced) => ask.epoch.0 >= latest.load(Ordering::Relaxed),
         }
     }
 
@@ -202,8 +232,7 @@ impl Deliveries for Local {
             let paced = self.paced.as_ref().ok_or_else(NotSent::no_gateway)?;
             let mut asks = Vec::with_capacity(request.asks.len());
             for ask in request.asks {
-                let owned = self.check_owner(&ask.destination, &request.holder, ask.epoch);
-                if owned.await.is_ok() {
+                if self.may_ask(&request.holder, &ask).await {
                     asks.push(ask);
                 }
             }

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use base::{
-    DestinationUid, Epoch, Holder, IngestorUid, Millis,
+    DestinationUid, Epoch, Holder, IngestorUid, LogId, Millis,
     pace::{Bounds, Marks, Share, Usage},
 };
 
@@ -32,7 +32,7 @@ pub enum Subject {
     Order(IngestorUid, Option<Bounds>),
 }
 
-/// The answers to those asks that the gateway can answer, and whose core owns their Destination.
+/// The answers to those asks that the gateway can answer, and whose core has no successor yet.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PaceAnswer {
     /// By the Destination's UID.
@@ -41,6 +41,17 @@ pub struct PaceAnswer {
     pub marks: Vec<(IngestorUid, Marks)>,
     /// By the clock that dates the gateway's events.
     pub time: Millis,
+    /// Only from a local journal.
+    pub closed: Option<ClosedMarks>,
+}
+
+/// The marks of a gateway's own stored journal, which it has had to close.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClosedMarks {
+    pub name: String,
+    pub log: LogId,
+    /// By the queue's id.
+    pub marks: Vec<(IngestorUid, Marks)>,
 }
 
 /// A gateway's side of the call.

@@ -12,6 +12,10 @@ use base::Millis;
 /// wait there, even with thousands of Ingestors. From then on, they take this number from the statuses.
 pub const WRITTEN: Duration = Duration::from_mins(5);
 
+/// Silence of a journal after which `zen-fabric abandon` gives it up. Until [`WRITTEN`], cores may still write its
+/// waiting events into the statuses, which would undo the command. Cores that mark a journal as `replaced` don't.
+pub const ABANDON_AFTER: Duration = WRITTEN.saturating_mul(2);
+
 /// Time after the end of a deduplication window from which no journal gets an event of it any more. A gateway stores an
 /// event a little after it accepts it, and its clock may be late, each by less than this.
 const SETTLING_MS: i64 = 60_000;

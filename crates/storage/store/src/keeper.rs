@@ -181,6 +181,18 @@ impl Keeper {
         self.0.had_own_cache
     }
 
+    /// Returns the names of the journals that are known to exist, and whether those are all.
+    pub fn journal_names(&self) -> (Vec<String>, bool) {
+        let view = self.0.view.lock();
+        let journals = view.journals.iter();
+        let existing = journals.filter(|(_, it)| it.sighting.is_some() || it.tenure().is_some());
+        let mut names: Vec<_> = existing.map(|(name, _)| name.clone()).collect();
+        if !view.has_read_heads && self.0.had_own_cache {
+            names.push(self.0.context.settings.own_journal.clone());
+        }
+        (names, view.has_read_heads)
+    }
+
     pub fn is_bucket_versioned(&self) -> bool {
         self.0.context.settings.bucket.objects.keeps_versions()
     }

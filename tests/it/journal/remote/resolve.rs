@@ -86,11 +86,14 @@ async fn gateways_appear_and_leave() {
     assert_eq!(attached(&mut changes).await, a.log());
     names.answer(&[at_one, at_two]);
     assert_eq!(attached(&mut changes).await, b.log());
-    // If the name server fails, no gateway is detached; if it answers without one, that one is.
+    // If the name server fails, no gateway is detached. If it answers without one, that one is once it has stopped.
     names.fail();
     let quiet = tokio::time::timeout(resolve::LOOKUP_INTERVAL * 2, changes.recv()).await;
     assert!(quiet.is_err(), "{quiet:?}");
     names.answer(&[at_two]);
+    let quiet = tokio::time::timeout(resolve::LOOKUP_INTERVAL * 2, changes.recv()).await;
+    assert!(quiet.is_err(), "{quiet:?}");
+    one.stop().await;
     assert_eq!(detached(&mut changes).await, a.log());
     // The gateway comes back with another log, at the same address.
     two.stop().await;
@@ -105,7 +108,7 @@ async fn gateways_appear_and_leave() {
     assert_eq!(attached(&mut changes).await, c.log());
     names.answer(&[three.address()]);
     names.answer(&[]);
+    three.stop().await;
     assert_eq!(detached(&mut changes).await, c.log());
-    drop((one, three));
     tasks.stop(PATIENCE).await.unwrap();
 }

@@ -108,7 +108,7 @@ impl SecondCopy {
 
 pub(super) fn encode_outcome(kept: Result<(), String>) -> pb::KeepResponse {
     pb::KeepResponse {
-        outcome: Some(kept.map_or_else(Outcome::Refused, |()| Outcome::Kept(pb::Kept {}))),
+        outcome: Some(kept.map_or_else(Outcome::Refused, |()| Outcome::Kept(pb::CopyOnDisk {}))),
     }
 }
 

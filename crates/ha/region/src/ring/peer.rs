@@ -1,4 +1,4 @@
-//! Keeps the connection to one address of `--ring`, probes the gateway there, and hands events to it.
+//! Keeps the connection to one address of a gateway, probes the gateway there, and hands events to it.
 
 use std::{
     net::SocketAddr,
@@ -28,6 +28,7 @@ use crate::{
 };
 use base::{LogId, permits::PermitSender, planted};
 use journal::CompressedBody;
+use remote::server::journals::Neighbour;
 
 /// Time for which a gateway without a store is no member after `Store` has timed out. With a slow disk it still answers
 /// probes, and would otherwise delay and duplicate every event that it owns.
@@ -45,6 +46,7 @@ const STALL_POLL: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct Peer {
     address: SocketAddr,
+    introduction: Option<pb::Introduction>,
     state: Mutex<PeerState>,
     permits: Mutex<PermitSender>,
     /// Ends the probes.
@@ -56,6 +58,8 @@ struct PeerState {
     /// The connection on which the last probe succeeded, or why there is none.
     connection: Result<Arc<Connection>, String>,
     last_answer: pb::Membership,
+    /// False until a probe has failed.
+    was_disconnected: bool,
     /// When the gateway has last said what became of an event.
     stored_at: Option<Instant>,
     suspended_until: Option<Instant>,
@@ -79,12 +83,14 @@ impl Peer {
         let tasks = &ring.tasks;
         let peer = Arc::new(Self {
             address,
+            introduction: ring.introduction_to(address),
             state: Mutex::new(PeerState {
                 connection: Err("it has not answered yet".to_owned()),
                 last_answer: pb::Membership {
                     name: address.to_string(),
                     ..pb::Membership::default()
                 },
+                was_disconnected: false,
                 stored_at: None,
                 suspended_until: None,
                 silent_at: None,
@@ -125,6 +131,29 @@ impl Peer {
             membership,
             node: state.last_answer.node.as_deref().map(printable),
             copy_problem: state.connection_for_copies().err(),
+        })
+    }
+
+    /// Returns the process that has last answered here; 0 if none has.
+    pub(super) fn process(&self) -> u64 {
+        self.state.lock().last_answer.process
+    }
+
+    /// Returns whether the last probe has failed.
+    pub(super) fn has_failed(&self) -> bool {
+        let state = self.state.lock();
+        state.was_disconnected && state.connection.is_err()
+    }
+
+    /// `None`: it is this gateway, doesn't answer, or has no port for cores yet.
+    pub(super) fn as_neighbour(&self, ring: &Ring) -> Option<Neighbour> {
+        let state = self.state.lock();
+        let answer = &state.last_answer;
+        let port = u16::try_from(answer.journal_port?).ok()?;
+        (state.connection.is_ok() && answer.process != ring.process).then(|| Neighbour {
+            name: printable(&answer.name),
+            process: answer.process,
+            address: SocketAddr::new(self.address.ip(), port).to_string(),
         })
     }
 
@@ -190,13 +219,19 @@ impl Peer {
 
     /// Sends one probe, with the store's permits.
     async fn stand(&self, ring: &Ring, connection: &Connection) -> Result<pb::Membership, Status> {
+        let introduced = |request| pb::StandRequest {
+            caller: self.introduction.clone(),
+            ..request
+        };
         let host = ring.host.upgrade();
         let Some(rules) = host.as_ref().and_then(|it| it.permit_rules()) else {
-            return connection.stand(pb::StandRequest::default()).await;
+            return connection
+                .stand(introduced(pb::StandRequest::default()))
+                .await;
         };
         let sent_at = ring.clock.instant();
         let probe = self.permits.lock().next_probe(rules);
-        let answer = connection.stand(encode_probe(probe)).await?;
+        let answer = connection.stand(introduced(encode_probe(probe))).await?;
         let receipt = decode_receipt(&answer);
         self.permits
             .lock()
@@ -231,6 +266,7 @@ impl Peer {
             connection.lost.cancel();
         }
         state.connection = Err(format!("it doesn't answer: {why}"));
+        state.was_disconnected = true;
     }
 
     fn suspend(&self, now: Instant, timeout: Duration) {

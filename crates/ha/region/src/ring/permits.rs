@@ -10,6 +10,7 @@ pub(super) fn encode_probe(probe: PermitProbe) -> pb::StandRequest {
         process: probe.holder,
         watcher: probe.watcher,
         permits: probe.permits.into_iter().map(encode).collect(),
+        caller: None,
     }
 }
 

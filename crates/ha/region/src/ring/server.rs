@@ -1,6 +1,10 @@
 //! Serves the other gateways of the ring: answers their probes, and stores the events that this one owns or keeps.
 
-use std::{iter, sync::Arc, time::Duration};
+use std::{
+    iter,
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use futures::{
     FutureExt as _, StreamExt as _,
@@ -44,6 +48,7 @@ const NO_ROOM: &str = "too many events come at once";
 struct RingService(Arc<Shared>);
 
 struct Shared {
+    ring: Weak<Ring>,
     name: String,
     node: Option<String>,
     process: u64,
@@ -83,8 +88,9 @@ impl Memory {
     }
 }
 
-pub(super) fn routes(ring: &Ring, host: Arc<dyn RingHost>) -> Routes {
+pub(super) fn routes(ring: &Arc<Ring>, host: Arc<dyn RingHost>) -> Routes {
     let service = RingService(Arc::new(Shared {
+        ring: Arc::downgrade(ring),
         name: ring.name.clone(),
         node: ring.node.clone(),
         process: ring.process,
@@ -193,7 +199,12 @@ impl pb::ring_server::Ring for RingService {
     ) -> Result<Response<pb::Membership>, Status> {
         let shared = &self.0;
         let membership = shared.host.membership();
-        let probe = decode_probe(request.into_inner());
+        let (request, ring) = (request.into_inner(), shared.ring.upgrade());
+        if let Some((ring, caller)) = ring.as_ref().zip(request.caller.as_ref()) {
+            ring.meet(caller);
+        }
+        let journal_port = ring.and_then(|it| it.journal_port.get().copied());
+        let probe = decode_probe(request);
         let rules = shared.host.permit_rules();
         let receipt = rules.map_or(Receipt::Ignored, |it| probe.answer(shared.process, it));
         let (watches, confirmed) = encode_receipt(receipt);
@@ -201,6 +212,7 @@ impl pb::ring_server::Ring for RingService {
         Ok(Response::new(pb::Membership {
             takes_copies: copy_problem.is_none(),
             copy_problem,
+            journal_port: journal_port.map(u32::from),
             node: shared.node.clone(),
             name: shared.name.clone(),
             process: shared.process,

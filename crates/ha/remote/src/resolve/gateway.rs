@@ -16,7 +16,7 @@ use crate::{
         self, Remote,
         listed::{Activity, JournalKey, Listed, parse_entry},
     },
-    contacts::{Contact, Contacts},
+    contacts::{Contacts, MAX_LISTED},
     pb::{self, directory_client::DirectoryClient},
 };
 use base::tasks::Tasks;
@@ -27,9 +27,6 @@ const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
 /// Time without a list after which the journals of a gateway with a store count as gone: three lists are missed.
 const SILENCE: Duration = Duration::from_secs(3);
-
-/// Maximum number of journals that are read at one address. A fleet has eight stored ones.
-const MAX_JOURNALS: usize = 64;
 
 type List = BTreeMap<JournalKey, Activity>;
 
@@ -131,6 +128,7 @@ impl Gateway {
         let mut is_logged = false;
         while !lists.is_closed() {
             let status = self.receive_until_break(&lists).await;
+            self.contacts.note_break(self.address);
             // Once there was a list, the clients of its journals log the breaks.
             if lists.borrow().is_empty() && !std::mem::replace(&mut is_logged, true) {
                 warn!(address = %self.address, %status, "a gateway can't be reached; it is tried again");
@@ -148,22 +146,14 @@ impl Gateway {
         loop {
             match messages.message().await {
                 Ok(Some(list)) => {
-                    self.note_heard(&list);
-                    let entries = list.journals.into_iter().take(MAX_JOURNALS);
+                    self.contacts.note_list(self.address, list.clone());
+                    let entries = list.journals.into_iter().take(MAX_LISTED);
                     lists.send_replace(entries.map(parse_entry).collect());
                 }
                 Ok(None) => return Status::unavailable("the gateway ended the stream"),
                 Err(status) => return status,
             }
         }
-    }
-
-    fn note_heard(&self, list: &pb::JournalList) {
-        let entries = list.journals.iter().take(MAX_JOURNALS);
-        let names = entries.map(|entry| entry.silent_holder.clone());
-        let silent_holders = names.filter(|name| !name.is_empty()).collect();
-        self.contacts
-            .update(self.address, Contact::Heard { silent_holders });
     }
 
     /// Keeps a task running for each journal of the last list, until a gateway with a store falls silent.
@@ -179,9 +169,10 @@ impl Gateway {
                 Err(_elapsed) => {
                     if followed.keys().any(|key| key.has_store) {
                         warn!(address = %self.address, "a gateway has sent no list for {SILENCE:?}; its journals are read again when a gateway lists them");
-                        self.contacts.update(self.address, Contact::Silent);
+                        self.contacts.note_silence(self.address);
                         return;
                     }
+                    self.contacts.note_break(self.address);
                     continue;
                 }
             }

@@ -2,7 +2,12 @@
 //!
 //! A call names a stored journal in its metadata. Without that it gets the local one.
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures::stream::BoxStream;
 use parking_lot::RwLock;
@@ -30,6 +35,11 @@ const CHECKS_PER_REPEAT: u32 = 10;
 /// A question about a journal's present state. It is asked ten times a second for each core.
 pub type Check = Arc<dyn Fn() -> bool + Send + Sync>;
 
+pub use crate::pb::{FleetKnowledge, Neighbour};
+
+/// Returns what the gateway knows of its fleet. It is asked as often as a [`Check`].
+pub type KnowledgeSource = Box<dyn Fn() -> FleetKnowledge + Send + Sync>;
+
 /// The local journal of a gateway, and the stored ones that it serves at present.
 #[derive(Clone)]
 pub struct Journals {
@@ -39,6 +49,8 @@ pub struct Journals {
     /// `None`: the gateway has no store.
     is_local_accepting: Option<Check>,
     stored: StoredByName,
+    /// Empty while the gateway starts.
+    knowledge: Arc<OnceLock<KnowledgeSource>>,
     lister_permits: Arc<Semaphore>,
     tasks: Tasks,
 }
@@ -114,6 +126,7 @@ impl Journals {
             is_idle,
             is_local_accepting: None,
             stored: Arc::default(),
+            knowledge: Arc::default(),
             lister_permits: Arc::new(Semaphore::new(MAX_WATCHERS)),
             tasks: tasks.clone(),
         }
@@ -126,6 +139,11 @@ impl Journals {
             is_local_accepting: Some(is_local_accepting),
             ..self
         }
+    }
+
+    /// Adds to each list what the gateway knows of its fleet. Only the first call counts.
+    pub fn tell(&self, knowledge: KnowledgeSource) {
+        self.knowledge.get_or_init(|| knowledge);
     }
 
     /// Returns the gRPC services for the port that cores use.
@@ -165,7 +183,11 @@ impl Journals {
             silent_holder: journal.recent_silent_holder().unwrap_or_default(),
         });
         let journals = std::iter::once(local).chain(stored).collect();
-        pb::JournalList { journals }
+        let knowledge = self.knowledge.get().map(|source| source());
+        pb::JournalList {
+            journals,
+            knowledge: Some(knowledge.unwrap_or_default()),
+        }
     }
 
     /// Sends a core the list at each change and each second. Returns why the core takes no more.

@@ -77,7 +77,7 @@ with_names! {
         RateLimited,
         /// Events of an entry with `ordered` wait for earlier ones of their keys, which is no failure.
         WaitingForTurn,
-        /// Ordered events have waited for a minute for a gateway that doesn't answer.
+        /// Ordered events wait for a journal that hasn't answered for a minute. The message names it, and the ways out.
         WaitingForGateway,
         /// A dead letter: `zen-fabric cancel` has given the event up.
         Skipped,

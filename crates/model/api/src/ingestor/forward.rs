@@ -73,7 +73,7 @@ pub struct Forward {
     /// Whether events with the same `key` arrive one at a time, in the order in which any gateway has accepted them.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ordered: bool,
-    /// Time for which ordered events wait for a lost gateway that has some, 2m to 168h. Default: 15m.
+    /// Time after which ordered events overtake those of a gateway that is away, 2m to 168h. Default: they wait until it returns, or until `zen-fabric abandon`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),

@@ -23,6 +23,11 @@ impl Arbiter {
         has_moved
     }
 
+    #[must_use]
+    pub fn marks_of(&self, gateway: LogId) -> Option<&Marks> {
+        self.marks.get(&gateway)
+    }
+
     pub fn gateways_with_events(&self) -> impl Iterator<Item = LogId> {
         let with_events = self.marks.iter().filter(|(_, it)| !it.by_lane.is_empty());
         with_events.map(|(log, _)| *log)

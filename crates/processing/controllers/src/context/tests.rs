@@ -49,6 +49,14 @@ impl Ownership for Core {
     fn recent_gateways(&self) -> Vec<RecentGateway> {
         Vec::new()
     }
+
+    fn known_journals(&self) -> Vec<KnownJournal> {
+        Vec::new()
+    }
+
+    fn hearsay(&self) -> Hearsay {
+        Hearsay::default()
+    }
 }
 
 impl ObservationRoom for Core {

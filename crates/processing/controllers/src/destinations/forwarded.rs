@@ -1,25 +1,22 @@
 //! Writes the status of a Destination that gets forwarded events. Gateways send those by themselves, so the status
 //! only sums up what the Ingestors that name it say, and what gateways say of the queues of deleted Ingestors.
 
+mod task;
 mod writer;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use kube::ResourceExt as _;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
-use self::writer::{Attempt, StatusWriter};
+pub(super) use self::task::run;
 use super::{
-    SharedState,
     away::away_subscribers,
-    outage::OutageReporter,
-    pace_status::Pacing,
     status::{suspended_condition, with_response_advice},
 };
 use crate::{
     Context,
-    conditions::{ConditionState, parse_time, standard_conditions, to_timestamp},
+    conditions::{ConditionState, standard_conditions, to_timestamp},
     kstatus::Rollout,
 };
 use api::{
@@ -38,86 +35,6 @@ const CHECK_GATEWAYS_EVERY: Duration = Duration::from_secs(5);
 
 /// Number of those checks after which the status is computed even if nothing has changed.
 const MAX_IDLE_CHECKS: u32 = 6;
-
-/// Keeps the status of one Destination up to date until `stop` is cancelled.
-pub(super) async fn run(
-    context: Arc<Context>,
-    shared: SharedState,
-    uid: DestinationUid,
-    mut destination: Destination,
-    stop: CancellationToken,
-) {
-    let name = [
-        destination.namespace().unwrap_or_default(),
-        destination.name_any(),
-    ];
-    let mut sent = SentCount::default();
-    let mut pacing = Pacing::default();
-    let mut outages = OutageReporter::new(&destination);
-    let mut changes = context.ingestors.changes_of_destination(&name[0], &name[1]);
-    let reporting = async {
-        let mut writer = StatusWriter::new(&context, &uid);
-        while !context.ingestors.is_complete() {
-            tokio::time::sleep(CHECK_EVERY).await;
-        }
-        loop {
-            changes.mark_unchanged();
-            let ingestors = context.ingestors.of_destination(&name[0], &name[1]);
-            let orphans = orphaned_queues(&context, &uid);
-            let waiting = pacing
-                .update(&context, &shared.pacer, &destination, &ingestors, &orphans)
-                .await;
-            let orphaned_letters: u64 = orphans.iter().map(|it| it.letters.unhandled).sum();
-            let orphans: Vec<_> = orphans.into_iter().map(orphan_status).collect();
-            outages.report(
-                &context,
-                &destination,
-                has_backlog(&name[1], &ingestors, &orphans),
-            );
-            let is_busy = pacing.is_active() || !orphans.is_empty();
-            let faults = GatewayFaults {
-                urgent: waiting,
-                clock_skew: pacing.clock_skew(&context, &shared.pacer),
-            };
-            let mut status = compute_status(
-                &destination,
-                &ingestors,
-                &orphans,
-                faults,
-                &mut sent,
-                context.clock.now(),
-            );
-            status.orphaned_dead_letters =
-                i64::try_from(orphaned_letters).ok().filter(|it| *it > 0);
-            add_subscribers(&mut status, &destination, &context);
-            let behind_since = status
-                .source
-                .as_ref()
-                .and_then(|source| source.behind_since.as_deref());
-            shared
-                .metrics
-                .set_behind(&name, behind_since.and_then(parse_time));
-            let is_due = || is_busy || !orphaned_queues(&context, &uid).is_empty();
-            if destination.status.as_ref() == Some(&status) {
-                writer.leave_line();
-                wait_for_change(&mut changes, is_due).await;
-            } else {
-                let outdated = async {
-                    tokio::time::sleep(CHECK_EVERY).await;
-                    wait_for_change(&mut changes, is_due).await;
-                };
-                match writer.write(&destination, &status, outdated).await {
-                    Attempt::Stored(stored) => destination = *stored,
-                    Attempt::Failed => {}
-                    Attempt::StillInLine => continue,
-                }
-            }
-            tokio::time::sleep(CHECK_EVERY).await;
-        }
-    };
-    stop.run_until_cancelled(Box::pin(reporting)).await;
-    shared.metrics.set_behind(&name, None);
-}
 
 /// Waits until an Ingestor changes, or `is_due` holds at a check of the gateways' reports.
 async fn wait_for_change(changes: &mut watch::Receiver<()>, is_due: impl Fn() -> bool) {

@@ -21,6 +21,7 @@ pub struct Metrics {
     pub(crate) when_failed: IntCounter,
     behind: DestinationGauge,
     unsent: DestinationGauge,
+    silent_journals: DestinationGauge,
 }
 
 /// A gauge with a series for each of at most `MAX_LABELLED` Destinations.
@@ -65,6 +66,10 @@ impl Metrics {
                 "destination_when_failed_observations",
                 "Observations that a Destination has skipped because its `when` failed, since its last resendSince.",
             )?,
+            silent_journals: gauge(
+                "destination_silent_journals",
+                "Journals that have been silent for a minute, and for which a Destination's ordered events wait.",
+            )?,
         })
     }
 
@@ -77,6 +82,10 @@ impl Metrics {
     /// Sets the count in a Destination's `status.whenFailed`.
     pub(crate) fn set_unsent(&self, name: &Name, count: Option<i64>) {
         self.unsent.set(name, count);
+    }
+
+    pub(crate) fn set_silent_journals(&self, name: &Name, count: Option<i64>) {
+        self.silent_journals.set(name, count);
     }
 }
 

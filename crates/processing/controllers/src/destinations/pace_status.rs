@@ -1,109 +1,189 @@
-//! Keeps a Destination with the pacer while it needs that, and reports the gateways for which ordered events wait.
+//! Keeps a Destination with the pacer while it needs that, and reports the journals for which ordered events wait.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use kube::ResourceExt as _;
-
-use super::pacing::{PacedDestination, Pacer, SharedDestination};
+use super::{
+    awaited_message,
+    pacing::{Gateways, Hold, Pacer},
+};
 use crate::{Context, conditions::ConditionState, events::Events};
-use api::{Destination, Ingestor, destination::DestinationReason};
+use api::{
+    Destination, Ingestor,
+    destination::{AwaitedJournal, DestinationReason},
+};
 use base::{DestinationUid, IngestorUid, QueueId};
 use delivery::lanes::ORDER_BROKEN;
 use reports::facts::ForwardState;
 
-#[derive(Default)]
-pub(super) struct Pacing {
-    /// `None`: the Destination needs no calls.
-    paced: Option<SharedDestination>,
+/// Interval at which a loop looks whether the status must remember other journals. The next owner knows only those.
+const AWAITED_CHECK_EVERY: Duration = Duration::from_millis(500);
+
+pub(super) struct Pacing<'a> {
+    context: &'a Context,
+    pacer: &'a Pacer,
+    uid: &'a DestinationUid,
+    hold: Hold,
+    /// The `status.awaitedJournals` of an earlier owner that were taken last.
+    loaded: Option<Vec<AwaitedJournal>>,
     /// Notes on broken orders whose cause still holds. Each gets one Event.
     lasting: BTreeSet<String>,
-    /// Notes for which the Destination has no Event `OrderBroken` yet: at most one for each gateway or Ingestor and cause.
+    /// Notes for which the Destination has no Event `OrderBroken` yet: at most one for each Ingestor and cause.
     unreported: BTreeSet<String>,
 }
 
-impl Pacing {
-    pub(super) fn is_active(&self) -> bool {
-        self.paced.is_some() || !self.unreported.is_empty()
+impl<'a> Pacing<'a> {
+    pub(super) fn new(context: &'a Context, pacer: &'a Pacer, uid: &'a DestinationUid) -> Self {
+        Self {
+            context,
+            pacer,
+            uid,
+            hold: pacer.hold(uid, context.clock.instant()),
+            loaded: None,
+            lasting: BTreeSet::new(),
+            unreported: BTreeSet::new(),
+        }
     }
 
-    /// Follows the Ingestors. Returns `Ready=False` if ordered events have long waited for a gateway.
-    pub(super) async fn update(
+    pub(super) fn is_active(&self) -> bool {
+        self.hold.paced.lock().is_needed() || !self.unreported.is_empty()
+    }
+
+    /// Returns whether the ordered events would have no coordinator if this loop ended.
+    pub(super) fn awaits_successor(&self) -> bool {
+        !self.hold.is_passed_on() && self.hold.paced.lock().awaits_successor()
+    }
+
+    /// Takes the journals that the status remembers: at the loop's start, and when an earlier owner has written again.
+    pub(super) fn load(&mut self, destination: &Destination, is_own_status: bool) {
+        let stored = destination.status.as_ref();
+        let stored = stored.map_or(&[][..], |it| &it.awaited_journals);
+        let is_due = self
+            .loaded
+            .as_ref()
+            .is_none_or(|it| !is_own_status && it != stored);
+        if is_due {
+            self.hold
+                .paced
+                .lock()
+                .order
+                .load(stored, self.context.now());
+            self.loaded = Some(stored.to_vec());
+        }
+    }
+
+    /// Follows the Destination's spec and annotations, its Ingestors, and the queues of deleted ones.
+    pub(super) fn follow(
         &mut self,
-        context: &Context,
-        pacer: &Pacer,
         destination: &Destination,
         ingestors: &[Arc<Ingestor>],
         orphans: &[ForwardState],
-    ) -> Option<ConditionState> {
-        let (uid, now) = (IngestorUid(destination.uid()?.into()), context.now());
-        let order_ids = order_ids(orphans);
-        self.paced.take_if(|paced| {
-            let mut paced = paced.lock();
-            self.unreported
-                .extend(paced.update(ingestors, &order_ids, now.instant));
-            !paced.is_needed()
-        });
-        if self.paced.is_none() {
-            let paced =
-                PacedDestination::if_needed(destination, ingestors, &order_ids, now.instant);
-            self.paced = paced.map(|paced| pacer.add(&uid, paced));
+    ) {
+        let now = self.context.now();
+        let mut paced = self.hold.paced.lock();
+        paced.set_limit(destination);
+        let notes = paced
+            .order
+            .update(destination, ingestors, &order_ids(orphans), now.instant);
+        if paced.order.is_needed() {
+            paced.order.refresh(&Gateways::of(self.context), now);
         }
-        let silent = self
-            .paced
-            .as_ref()
-            .map(|it| it.lock().silent_gateways(&Pacer::gateways(context), now));
-        let silent = silent.unwrap_or_default();
-        let of_gateways = silent.given_up.iter().map(|gateway| {
-            format!("waitForGateway has passed, so ordered events no longer wait for {gateway}. If it returns, its events arrive out of order")
-        });
+        let is_needed = paced.is_needed();
+        drop(paced);
+        self.pacer.set_paced(self.uid, &self.hold, is_needed);
         let problems = orphans.iter().filter_map(|it| it.recent_problem.as_ref());
-        let of_orphans = problems
-            .filter(|it| it.reason == ORDER_BROKEN)
-            .map(|it| it.message.clone());
-        let lasting: BTreeSet<_> = of_gateways.chain(of_orphans).collect();
+        let broken = problems.filter(|it| it.reason == ORDER_BROKEN);
+        let lasting: BTreeSet<_> = broken.map(|it| it.message.clone()).collect();
+        self.unreported.extend(notes);
         self.unreported
             .extend(lasting.difference(&self.lasting).cloned());
         self.lasting = lasting;
-        self.report_broken_order(context, &uid, destination).await;
-        let names = Vec::from_iter(silent.awaited).join(", ");
-        (!names.is_empty()).then(|| {
-            let message = format!(
-                "ordered events wait for {names}, which may have earlier ones: bring it back, or give its events up with `zen-fabric abandon`"
-            );
-            ConditionState::not_ok(DestinationReason::WaitingForGateway, message)
-        })
     }
 
-    /// Returns `Ready=False` if the Destination gets ordered events from gateways whose clocks differ.
-    pub(super) fn clock_skew(&self, context: &Context, pacer: &Pacer) -> Option<ConditionState> {
-        if !self.paced.as_ref()?.lock().is_ordered() {
-            return None;
+    /// Writes the Events `OrderBroken`. A silent journal is given up only once its Event is stored.
+    pub(super) async fn report_broken_order(&mut self, destination: &Destination) {
+        let clock = &self.context.clock;
+        let due = self.hold.paced.lock().order.due_releases(clock.instant());
+        for release in due {
+            if !self.warn(destination, release.note()).await {
+                return;
+            }
+            self.hold
+                .paced
+                .lock()
+                .order
+                .release(&release, clock.instant());
         }
-        let message = pacer.describe_clock_skew(context)?;
+        while let Some(note) = self.unreported.first().cloned()
+            && self.warn(destination, note).await
+        {
+            self.unreported.pop_first();
+        }
+    }
+
+    async fn warn(&self, destination: &Destination, note: String) -> bool {
+        let Some(owner) = self.context.status_owner(self.uid) else {
+            return false;
+        };
+        let events = Events::new(self.context.client.clone(), owner.holder);
+        events
+            .warn(destination, ORDER_BROKEN, "Deliver", note)
+            .await
+    }
+
+    /// Returns `status.awaitedJournals`. A trial's journal is on a laptop, so no later installation must wait for it.
+    pub(super) fn awaited(&self) -> Vec<AwaitedJournal> {
+        let mut journals = self
+            .hold
+            .paced
+            .lock()
+            .order
+            .to_status(self.context.clock.instant());
+        journals.retain(|it| !self.context.is_trial || it.silent_since.is_some());
+        journals
+    }
+
+    /// Waits until [`Self::awaited`] differs from `reported`; for ever if no event is ordered.
+    pub(super) async fn awaited_changed(&self, reported: &[AwaitedJournal]) {
+        while self.has_queues() {
+            tokio::time::sleep(AWAITED_CHECK_EVERY).await;
+            if self.awaited() != reported {
+                return;
+            }
+        }
+        std::future::pending::<()>().await;
+    }
+
+    fn has_queues(&self) -> bool {
+        self.hold.paced.lock().order.has_queues()
+    }
+
+    /// Returns the number of journals that have long held ordered events up. `None`: there is none.
+    pub(super) fn silent_count(&self, awaited: &[AwaitedJournal]) -> Option<i64> {
+        let count = awaited.iter().filter(|it| it.holds_events_up()).count();
+        i64::try_from(count)
+            .ok()
+            .filter(|it| *it > 0 && self.has_queues())
+    }
+
+    /// Returns `Ready=False` if ordered events have long waited for a journal.
+    pub(super) fn waiting(&self, awaited: &[AwaitedJournal]) -> Option<ConditionState> {
+        let message = awaited_message::describe(awaited).filter(|_| self.has_queues())?;
         Some(ConditionState::not_ok(
-            DestinationReason::ClockSkew,
+            DestinationReason::WaitingForGateway,
             message,
         ))
     }
 
-    async fn report_broken_order(
-        &mut self,
-        context: &Context,
-        uid: &DestinationUid,
-        destination: &Destination,
-    ) {
-        while let Some(note) = self.unreported.first().cloned()
-            && let Some(owner) = context.status_owner(uid)
-        {
-            let events = Events::new(context.client.clone(), owner.holder);
-            if !events
-                .warn(destination, ORDER_BROKEN, "Deliver", note)
-                .await
-            {
-                return;
-            }
-            self.unreported.pop_first();
+    /// Returns `Ready=False` if the Destination gets ordered events from gateways whose clocks differ.
+    pub(super) fn clock_skew(&self) -> Option<ConditionState> {
+        if !self.has_queues() {
+            return None;
         }
+        let message = self.pacer.describe_clock_skew(self.context)?;
+        Some(ConditionState::not_ok(
+            DestinationReason::ClockSkew,
+            message,
+        ))
     }
 }
 

@@ -216,6 +216,7 @@ impl SendingState {
         DestinationStatus {
             subscribers: Vec::new(),
             away_subscribers: Vec::new(),
+            awaited_journals: Vec::new(),
             orphaned_backlog: None,
             orphaned_dead_letters: None,
             resumed_at: None,

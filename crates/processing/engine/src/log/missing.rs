@@ -12,7 +12,9 @@ use crate::status::{
     waiting::{MISSING, UNSERVED, step},
 };
 use base::{IngestorUid, LogId};
-use controllers::{Gateway as _, JournalRole, LOCAL_SUFFIX, RecentGateway};
+use controllers::{
+    Gateway as _, JournalLink, JournalRole, KnownJournal, LOCAL_SUFFIX, RecentGateway,
+};
 use reports::facts::IngestorState;
 
 /// Last known state of a journal whose gateway has left, such as the number of its unfinished events.
@@ -207,6 +209,29 @@ impl Journals {
             name: Arc::clone(&journal.gateway),
             role: journal.role,
             gateway: None,
+        });
+        attached.chain(detached).collect()
+    }
+
+    pub(crate) fn known(&self) -> Vec<KnownJournal> {
+        let KnownJournals { attached, detached } = &*self.by_state.read();
+        let attached = attached.values().map(|journal| KnownJournal {
+            log: journal.id,
+            name: journal.gateway_name(),
+            role: journal.role(),
+            link: if journal.queues.is_local() {
+                JournalLink::InProcess
+            } else if journal.is_unreachable() || !journal.states.is_connected() {
+                JournalLink::Unreachable
+            } else {
+                JournalLink::Reachable
+            },
+        });
+        let detached = detached.iter().map(|(id, journal)| KnownJournal {
+            log: *id,
+            name: Arc::clone(&journal.gateway),
+            role: journal.role,
+            link: JournalLink::Left,
         });
         attached.chain(detached).collect()
     }

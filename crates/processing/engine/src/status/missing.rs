@@ -9,8 +9,9 @@ use api::{
     ingestor::{FORWARD_MESSAGE, ForwardStatus, Waiting},
 };
 use base::pace::is_pacing_reason;
-use controllers::{LOCAL_SUFFIX, conditions::ConditionState};
+use controllers::{LOCAL_SUFFIX, conditions::ConditionState, replicas_including};
 use reports::{facts::IngestorState, totals};
+use resources::deadlines::ABANDON_AFTER;
 
 /// Merges the gateways' facts, each given with the length of its gateway's outage. After [`UNSERVED`], what a gateway
 /// has last said about receivers, Secrets and the spec is outdated.
@@ -96,11 +97,24 @@ pub(super) fn degraded_condition(
     if messages.is_empty() {
         return None;
     }
-    let is_local = |it: &Waiting| it.missing_since.is_some() && it.gateway.ends_with(LOCAL_SUFFIX);
-    let advice = if has_store && !waiting.iter().any(is_local) {
-        "if the journal is lost, give up the events with `zen-fabric abandon`"
+    let is_replaced = |it: &Waiting| {
+        let mut entries = journals.iter().flat_map(|all| &all.entries);
+        entries.any(|entry| entry.log == it.log && entry.replaced)
+    };
+    let may_return = |it: &&Waiting| it.missing_since.is_some() && !is_replaced(it);
+    let mut away = waiting.iter().filter(may_return).peekable();
+    let minutes = ABANDON_AFTER.as_secs() / 60;
+    let advice = if away.peek().is_none() {
+        "unless the old volume can be restored, give up the events with `zen-fabric abandon`"
+            .to_owned()
+    } else if has_store && !away.any(|it| it.gateway.ends_with(LOCAL_SUFFIX)) {
+        format!(
+            "if the journal is lost, `zen-fabric abandon` gives up the events after {minutes} minutes of silence"
+        )
     } else {
-        "bring the gateway back with its volume, or give up the events with `zen-fabric abandon`"
+        format!(
+            "bring the gateway back with its volume. If that is lost, `zen-fabric abandon` gives up the events after {minutes} minutes of silence"
+        )
     };
     let message = format!("{}; {advice}", messages.join("; "));
     Some(condition_true(Reason::GatewayMissing, message))
@@ -116,10 +130,4 @@ fn hint(journal: &str, has_store: bool) -> String {
         }),
         None => " (if it is in the store, they are safe there, and `zen-fabric check` says why no gateway serves it)".to_owned(),
     }
-}
-
-/// Returns the least number of replicas at which a `StatefulSet` has this Pod. `None`: its name has no ordinal.
-fn replicas_including(pod: &str) -> Option<u32> {
-    let (_, ordinal) = pod.rsplit_once('-')?;
-    ordinal.parse::<u32>().ok()?.checked_add(1)
 }

@@ -1,112 +1,85 @@
-//! Keeps the marks of one ordered queue, and decides for which gateways it waits. It does no I/O.
+//! Keeps the marks of one ordered queue, and the journals that it has given up. It does no I/O.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, Instant},
 };
 
 use ::delivery::lanes::Arbiter;
 use ::feed::Now;
 
+use super::{
+    roster::{Entry, Key, Presence, Roster},
+    silence::Silence,
+};
 use base::{
     LogId, Millis,
     pace::{Bounds, Marks},
-    planted,
 };
 
 /// Time after the last change of its lanes for which a queue counts as moving. Most responses take less.
 const MOVING_FOR: Duration = Duration::from_secs(2);
 
-/// The gateways that a core knows.
-#[derive(Default)]
-pub(in crate::destinations) struct Gateways {
-    /// Names of those that it has reached in the last two minutes.
-    pub(super) recent: BTreeMap<LogId, String>,
-    /// Recent ones that forward nothing now. They get no part of a rate, but may have or get earlier ordered events.
-    pub(super) quiet: BTreeSet<LogId>,
-    /// Recent ones that haven't left, and are the local journals of gateways with a store.
-    pub(super) local: BTreeSet<LogId>,
-}
-
-impl Gateways {
-    /// Returns whether a gateway with a store has come back with another local journal than `log`. Other gateways
-    /// have the second copies of the old one's events, and those would wait behind it.
-    fn has_replaced(&self, log: LogId, name: &str) -> bool {
-        let has_name = |it: &LogId| self.recent.get(it).is_some_and(|own| own == name);
-        !self.local.contains(&log)
-            && self.local.iter().any(has_name)
-            && !planted!(ReplacedVolumeIsAwaited)
-    }
-}
-
 #[derive(Default)]
 pub(super) struct OrderedQueue {
-    arbiter: Arbiter,
-    pub(super) wait_for_gateway: Duration,
-    /// The Ingestor's `status.waiting`: each gateway's name, and its `missingSince`.
-    pub(super) listed: BTreeMap<LogId, (String, Option<Millis>)>,
-    /// When each gateway has last reported marks, or was first awaited.
-    heard_at: HashMap<LogId, Instant>,
+    pub(super) arbiter: Arbiter,
+    /// `None`: it waits without limit.
+    pub(super) wait_for_gateway: Option<Duration>,
+    /// The journals that its events overtake, until they report marks again.
+    pub(super) given_up: BTreeSet<Key>,
+    /// A journal can answer for other queues, and not for this one.
+    silences: BTreeMap<Key, Silence>,
     moved_at: Option<Instant>,
-    /// Gateways that had events at their last answer, and are neither recent nor listed any more.
-    pub(super) forgotten: BTreeSet<LogId>,
 }
 
 impl OrderedQueue {
-    /// Returns the name of each gateway that may have events, and for how long it has reported no marks.
-    pub(super) fn silences(
-        &mut self,
-        gateways: &Gateways,
-        now: Now,
-    ) -> BTreeMap<LogId, (String, Duration)> {
-        let recent = gateways
-            .recent
-            .iter()
-            .map(|(log, name)| (*log, (name.clone(), Duration::ZERO)));
-        let mut silences: BTreeMap<_, _> = recent.collect();
-        for (log, (name, missing_since)) in &self.listed {
-            // The status knows of a silence that began before this owner did, but may be behind a gateway's return.
-            let missing_for = missing_since.map_or(Duration::ZERO, |since| now.wall.since(since));
-            silences
-                .entry(*log)
-                .or_insert_with(|| (name.clone(), missing_for));
-        }
-        silences.retain(|log, (name, _)| !gateways.has_replaced(*log, name));
-        self.heard_at.retain(|log, _| silences.contains_key(log));
-        for (log, (_, silence)) in &mut silences {
-            if self.arbiter.has_left_empty(*log) {
-                *silence = Duration::ZERO;
-                continue;
+    /// Forgets what has left the roster. A gateway that has stopped before this core asked it holds up its lanes whole.
+    pub(super) fn follow(&mut self, roster: &Roster, now: Now) {
+        let is_awaited = |key: &Key| roster.entries.get(key).is_some_and(|it| it.is_awaited);
+        self.given_up.retain(is_awaited);
+        self.silences.retain(|key, _| is_awaited(key));
+        for (key, entry) in roster.entries.iter().filter(|(_, it)| it.is_awaited) {
+            if !self.silences.contains_key(key) {
+                self.silences.insert(key.clone(), Silence::begin(now));
             }
-            let heard_at = *self.heard_at.entry(*log).or_insert(now.instant);
-            *silence = now
-                .instant
-                .saturating_duration_since(heard_at)
-                .max(*silence);
+            if let Some((log, lanes)) = key.log().zip(entry.held_lanes.as_ref())
+                && entry.presence != Presence::Served
+                && self.arbiter.marks_of(log).is_none()
+                && !self.given_up.contains(key)
+            {
+                let marks = Marks {
+                    floor: Marks::FINAL_FLOOR,
+                    by_lane: lanes.iter().map(|lane| (*lane, Millis(0))).collect(),
+                };
+                self.arbiter.record(log, marks);
+            }
         }
-        silences
     }
 
-    pub(super) fn bounds(
-        &mut self,
-        gateway: LogId,
-        gateways: &Gateways,
-        now: Now,
-    ) -> Option<Bounds> {
-        let mut awaited = self.silences(gateways, now);
-        let with_events = self.arbiter.gateways_with_events();
-        self.forgotten
-            .extend(with_events.filter(|log| !awaited.contains_key(log)));
-        awaited.retain(|_, (_, silence)| *silence < self.wait_for_gateway);
-        self.arbiter
-            .bounds(gateway, &awaited.into_keys().collect::<Vec<_>>())
+    /// Returns for how long a journal has reported no marks. `None`: that holds none of this queue's events up.
+    pub(super) fn silence_of(&self, key: &Key, entry: &Entry, now: Instant) -> Option<Silence> {
+        let has_left_empty = key.log().is_some_and(|it| self.arbiter.has_left_empty(it));
+        if !entry.is_awaited || has_left_empty {
+            return None;
+        }
+        let both = self.silences.get(key).into_iter().chain([&entry.silence]);
+        both.copied().max_by_key(|it| it.length(now))
     }
 
-    pub(super) fn record(&mut self, gateway: LogId, marks: Marks, now: Instant) {
+    pub(super) fn bounds(&mut self, gateway: LogId, roster: &Roster) -> Option<Bounds> {
+        let entries = roster.entries.iter();
+        let awaited = entries.filter(|(key, it)| it.is_awaited && !self.given_up.contains(key));
+        let logs: Option<Vec<_>> = awaited.map(|(key, _)| key.log()).collect();
+        self.arbiter.bounds(gateway, &logs?)
+    }
+
+    pub(super) fn record(&mut self, gateway: LogId, marks: Marks, now: Now) {
         if self.arbiter.record(gateway, marks) {
-            self.moved_at = Some(now);
+            self.moved_at = Some(now.instant);
         }
-        self.heard_at.insert(gateway, now);
+        let key = Key::Journal(gateway);
+        self.given_up.remove(&key);
+        self.silences.insert(key, Silence::begin(now));
     }
 
     /// Returns whether events come or go. Only then can new bounds release any.

@@ -1,0 +1,31 @@
+//! What a core knows of the gateways at one moment.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{Context, KnownJournal};
+use base::LogId;
+use remote::contacts::Hearsay;
+
+#[derive(Debug, Default)]
+pub(in crate::destinations) struct Gateways {
+    /// Names of the journals that it has reached in the last two minutes. They divide a rate limit.
+    pub(super) recent: BTreeMap<LogId, String>,
+    /// Recent ones that forward nothing now. They get no part of a rate, but may have or get earlier ordered events.
+    pub(super) quiet: BTreeSet<LogId>,
+    pub(super) journals: Vec<KnownJournal>,
+    pub(super) hearsay: Hearsay,
+}
+
+impl Gateways {
+    pub(in crate::destinations) fn of(context: &Context) -> Self {
+        let recent = context.ownership.recent_gateways();
+        let quiet = recent.iter().filter(|it| it.role.forwards_nothing());
+        let names = recent.iter().map(|it| (it.log, it.name.to_string()));
+        Self {
+            quiet: quiet.map(|it| it.log).collect(),
+            recent: names.collect(),
+            hearsay: context.ownership.hearsay(),
+            journals: context.ownership.known_journals(),
+        }
+    }
+}
