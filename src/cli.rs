@@ -75,7 +75,7 @@ enum Command {
     Retire(retire::Args),
     /// Show which regions accept events, or empty one before maintenance
     Region(region::Args),
-    /// Give up on the events of a gateway that is gone for good
+    /// Give up on the events of a gateway that is gone for good, and let ordered events pass them
     Abandon(abandon::Args),
     /// Show what a remediation changes, and approve, deny or undo it
     Approve(approve::Args),

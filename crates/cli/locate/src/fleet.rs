@@ -293,6 +293,15 @@ pub async fn list_ingestors<T>(
     list(client, "ingestors of all namespaces", &path, parse).await
 }
 
+/// Lists the Destinations of all namespaces, and returns what `parse` finds in them.
+pub async fn list_destinations<T>(
+    client: &Client,
+    parse: impl Fn(&Value) -> Option<T>,
+) -> Result<Vec<T>, Failure> {
+    let path = api::Destination::url_path(&(), None);
+    list(client, "destinations of all namespaces", &path, parse).await
+}
+
 /// Returns the contents of a fleet's member Leases. A Lease that can't be read is left out: its own Pod repairs it.
 async fn member_leases(client: &Client, names: &FleetNames) -> Result<Vec<MemberRecord>, Failure> {
     let path = Lease::url_path(&(), Some(&names.namespace));

@@ -1,30 +1,29 @@
 //! `zen-fabric abandon`: gives up the events of a gateway that never comes back.
 //!
-//! They are only removed from the statuses. If the gateway returns with its volume, its events are still processed.
+//! They are only removed from the statuses, and ordered events stop waiting for them. If the gateway returns with its volume, its events are still processed.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 use kube::{
     Api, Client, Resource as _, ResourceExt as _,
+    api::{Patch, PatchParams},
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::{fleet::list_ingestors, journals::LOCAL_SUFFIX};
-use api::{
-    Ingestor,
-    ingestor::{self, Missing, Waiting},
+use crate::{
+    absences::{Absence, Statuses, awaited_by, full_name, server_time},
+    journals::LOCAL_SUFFIX,
 };
-use base::time::SystemClock;
+use api::{
+    Destination, Ingestor,
+    destination::{ABANDONED_ANNOTATION, abandoned_journals},
+    ingestor::Waiting,
+};
 use command::{Environment, Exit, Failure, Streams, connection::ClusterFlags, output::Format};
-use ops::kube::{FIELD_MANAGER, date, failure::Failure as ApiFailure};
-use resources::deadlines::WRITTEN;
+use ops::kube::{FIELD_MANAGER, failure::Failure as ApiFailure};
 use resources::status::{self, Target};
-
-/// Time for which a gateway must have been missing. In the first five minutes ([`WRITTEN`]), cores may still write its
-/// waiting events into the statuses, which would undo the command. Cores that mark a journal as `replaced` don't.
-const MIN_MISSING_TIME: Duration = WRITTEN.saturating_mul(2);
 
 /// Maximum number of attempts to change an Ingestor's status that somebody else writes at the same time.
 const MAX_ATTEMPTS: usize = 10;
@@ -48,13 +47,16 @@ enum Error {
     #[error("no gateway {gateway} is missing with events{}", missing_hint(.missing))]
     NotMissing {
         gateway: String,
-        missing: Vec<Missing>,
+        missing: BTreeSet<String>,
     },
     #[error(
-        "gateway {gateway} has been silent only since {since}: it may still come back. Try again when that is {} minutes ago",
-        MIN_MISSING_TIME.as_secs() / 60
+        "gateway {gateway} has been silent only since {since}: it may still come back. Try again from {from}"
     )]
-    TooSoon { gateway: String, since: String },
+    TooSoon {
+        gateway: String,
+        since: Timestamp,
+        from: Timestamp,
+    },
     #[error(
         "the API server doesn't report its time, so it is unknown how long the gateway has been missing"
     )]
@@ -67,18 +69,27 @@ enum Error {
         #[source]
         source: Box<ApiFailure>,
     },
+    #[error(
+        "cannot end the wait of the ordered events for destination {destination}: use a kubeconfig that may patch destinations"
+    )]
+    OrderRefused {
+        destination: String,
+        #[source]
+        source: Box<kube::Error>,
+    },
 }
 
 /// Returns the names of the missing gateways, for a user who has mistyped one.
-fn missing_hint(missing: &[Missing]) -> String {
+fn missing_hint(missing: &BTreeSet<String>) -> String {
     if missing.is_empty() {
         return String::new();
     }
-    let names: Vec<_> = missing.iter().map(|entry| entry.gateway.as_str()).collect();
+    let names: Vec<_> = missing.iter().map(String::as_str).collect();
     format!("; these are: {}", names.join(", "))
 }
 
 /// Gives up the events that wait in a long-missing gateway, by removing them from the status of each Ingestor.
+/// Destinations whose ordered events wait for it get an annotation, on which their cores end the wait.
 pub async fn run(
     args: &Args,
     environment: &Environment,
@@ -86,10 +97,10 @@ pub async fn run(
 ) -> Result<Exit, Failure> {
     let (client, _) = args.cluster.connect(environment)?;
     let gateway = &args.gateway;
-    let ingestors = ingestors_with_waiting_events(&client).await?;
-    let journals = lost_journals(&client, gateway, &ingestors).await?;
+    let statuses = Statuses::read(&client).await?;
+    let (journals, now) = lost_journals(&client, gateway, &statuses.absences()).await?;
     let (mut total_events, mut by_ingestor) = (0_i64, serde_json::Map::new());
-    for ingestor in ingestors {
+    for ingestor in statuses.ingestors {
         let Some((ingestor, events)) = give_up(&client, ingestor, &journals).await? else {
             continue;
         };
@@ -107,10 +118,31 @@ pub async fn run(
             )?;
         }
     }
+    let is_lost = |it: &Absence| {
+        let is_known_as_lost = it.log.as_ref().is_some_and(|log| journals.contains(log));
+        it.gateway == *gateway && (is_known_as_lost || it.abandonable_from() <= now)
+    };
+    let mut released = Vec::new();
+    for destination in &statuses.destinations {
+        if let Some(since) = awaited_by(destination)
+            .filter(is_lost)
+            .map(|it| it.since)
+            .max()
+        {
+            end_wait(&client, destination, gateway, since).await?;
+            let name = full_name(destination);
+            writeln!(
+                streams.for_people(args.output),
+                "{name}: its ordered events go on without this gateway"
+            )?;
+            released.push(name);
+        }
+    }
     let is_upper_bound = may_have_second_copies(gateway);
     if args.output == Format::Json {
         streams.print_json(&json!({
             "gateway": gateway, "events": total_events, "ingestors": by_ingestor, "isUpperBound": is_upper_bound,
+            "orderedDestinations": released,
         }))?;
         return Ok(Exit::Success);
     }
@@ -119,7 +151,7 @@ pub async fn run(
         streams.out,
         "gave up {total_events} accepted events of {ingestor_count} Ingestors that waited in gateway {gateway}"
     )?;
-    if is_upper_bound {
+    if is_upper_bound && total_events > 0 {
         writeln!(
             streams.out,
             "this number and status.lost are only upper bounds: other gateways deliver the events that have a second copy"
@@ -133,67 +165,71 @@ fn may_have_second_copies(journal: &str) -> bool {
     journal.ends_with(LOCAL_SUFFIX)
 }
 
-/// Returns the Ingestors whose status lists events that wait in gateways.
-async fn ingestors_with_waiting_events(client: &Client) -> Result<Vec<Ingestor>, ApiFailure> {
-    let parse_if_waiting = |object: &Value| {
-        let waiting = object.pointer("/status/waiting")?.as_array()?;
-        // An Ingestor that can't be parsed is skipped: it is from another release, whose statuses name no gateway.
-        (!waiting.is_empty()).then(|| serde_json::from_value(object.clone()).ok())?
-    };
-    list_ingestors(client, parse_if_waiting).await
-}
-
-/// Returns the gateways that don't answer although accepted events wait in them.
-pub(super) async fn missing_gateways(client: &Client) -> Result<Vec<Missing>, ApiFailure> {
-    let mut ingestors = ingestors_with_waiting_events(client).await?;
-    ingestors.retain(|it| !api::drill::has_drill_label(it.labels()));
-    Ok(missing_in(&ingestors))
-}
-
-fn missing_in(ingestors: &[Ingestor]) -> Vec<Missing> {
-    ingestor::missing(ingestors.iter().flat_map(|ingestor| &ingestor.status))
-}
-
-fn full_name(ingestor: &Ingestor) -> String {
-    let namespace = ingestor.namespace().unwrap_or_default();
-    format!("{namespace}/{}", ingestor.name_any())
-}
-
-/// Returns the ids of the gateway's journals that it has replaced, or that have been missing for [`MIN_MISSING_TIME`].
-/// Fails if there is none.
+/// Returns the ids of the gateway's journals that can be given up, and the API server's time. Fails if none can.
 async fn lost_journals(
     client: &Client,
     gateway: &str,
-    ingestors: &[Ingestor],
-) -> Result<BTreeSet<String>, Error> {
-    let (gateway, missing) = (gateway.to_owned(), missing_in(ingestors));
-    let Some(entry) = missing.iter().find(|entry| entry.gateway == gateway) else {
+    absences: &[Absence],
+) -> Result<(BTreeSet<String>, Timestamp), Error> {
+    let own = || absences.iter().filter(|it| it.gateway == gateway);
+    let gateway = gateway.to_owned();
+    let Some(first) = own().min_by_key(|it| it.abandonable_from()) else {
+        let missing = absences.iter().map(|it| it.gateway.clone()).collect();
         return Err(Error::NotMissing { gateway, missing });
     };
-    // The fleet uses the API server's clock, from which this machine's may differ.
-    let now = date::ask(client, &SystemClock).await.ok_or(Error::NoTime)?;
-    let is_long_ago = |since: &str| {
-        let since_millis = since.parse().map(Timestamp::as_millisecond);
-        let missing_millis = since_millis.map_or(0, |millis| now.server.0.saturating_sub(millis));
-        u128::try_from(missing_millis).unwrap_or(0) >= MIN_MISSING_TIME.as_millis()
+    let now = server_time(client).await.ok_or(Error::NoTime)?;
+    let (since, from) = (first.since, first.abandonable_from());
+    if now < from {
+        return Err(Error::TooSoon {
+            gateway,
+            since,
+            from,
+        });
+    }
+    let lost = own().filter(|it| it.abandonable_from() <= now);
+    Ok((lost.filter_map(|it| it.log.clone()).collect(), now))
+}
+
+/// Notes in a Destination that its ordered events needn't wait for the journal that has been silent `since`.
+async fn end_wait(
+    client: &Client,
+    destination: &Destination,
+    gateway: &str,
+    since: Timestamp,
+) -> Result<(), Error> {
+    let since = since.to_string();
+    let mut abandoned = abandoned_journals(&destination.metadata);
+    let awaited = || {
+        destination
+            .status
+            .iter()
+            .flat_map(|it| &it.awaited_journals)
     };
-    let mut lost = BTreeSet::new();
-    for status in ingestors.iter().flat_map(|ingestor| &ingestor.status) {
-        for waiting in status.waiting.iter().filter(|it| it.gateway == gateway) {
-            let is_replaced = status
-                .journals
-                .iter()
-                .any(|it| it.log == waiting.log && it.replaced);
-            if is_replaced || waiting.missing_since.as_deref().is_some_and(is_long_ago) {
-                lost.insert(waiting.log.clone());
-            }
-        }
+    abandoned.retain(|name, _| awaited().any(|it| it.gateway == *name));
+    abandoned.insert(gateway, &since);
+    let entries: Vec<_> = abandoned
+        .iter()
+        .map(|(name, since)| format!("{name}={since}"))
+        .collect();
+    let patch =
+        json!({ "metadata": { "annotations": { ABANDONED_ANNOTATION: entries.join(",") } } });
+    let api: Api<Destination> =
+        Api::namespaced(client.clone(), &destination.namespace().unwrap_or_default());
+    let params = PatchParams {
+        field_manager: Some(FIELD_MANAGER.to_owned()),
+        ..PatchParams::default()
+    };
+    match api
+        .patch(&destination.name_any(), &params, &Patch::Merge(patch))
+        .await
+    {
+        Ok(_) => Ok(()),
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+        Err(error) => Err(Error::OrderRefused {
+            destination: full_name(destination),
+            source: Box::new(error),
+        }),
     }
-    if lost.is_empty() {
-        let since = entry.since.clone();
-        return Err(Error::TooSoon { gateway, since });
-    }
-    Ok(lost)
 }
 
 /// Removes the events that wait in the lost `journals` from an Ingestor's status. Returns the Ingestor and their

@@ -10,6 +10,7 @@ mod history_size;
 mod incoming;
 mod lost_nodes;
 pub(crate) mod metrics;
+mod missing_journals;
 mod objects;
 mod observation_limit;
 mod orphaned_letters;
@@ -30,12 +31,10 @@ use serde::Serialize;
 
 use self::{orphaned_letters::OrphanedLetters, regions::OtherRegions};
 use super::{
-    abandon,
     fleet::{Fleet, FleetClient},
-    journals::LOCAL_SUFFIX,
     replicas,
 };
-use api::{ingestor::Missing, tenant};
+use api::tenant;
 use base::time::{Clock as _, SystemClock};
 use command::{
     Environment, Exit, Failure, Streams,
@@ -279,10 +278,7 @@ pub async fn check_fleet(
 ) -> Result<Vec<Finding>, Failure> {
     let mut findings = vec![check_leader(fleet_client, lease_timeout).await?];
     findings.extend(release::check_rollouts(fleet_client).await);
-    // An error is ignored: `fleet_client.read` below prints a note if Ingestors can't be listed.
-    if let Ok(missing) = abandon::missing_gateways(&fleet_client.client).await {
-        findings.extend(check_missing_gateways(&missing));
-    }
+    findings.extend(missing_journals::check(&fleet_client.client).await);
     match fleet_client.read(streams).await {
         Ok(fleet) => {
             findings.extend(check_members(&fleet));
@@ -334,26 +330,6 @@ async fn check_leader(fleet_client: &FleetClient, timeout: Duration) -> Result<F
             "the leader {holder} hasn't renewed its Lease for {timeout:?}: check the logs of the cores"
         )),
     })
-}
-
-/// Checks whether accepted events wait in gateways that don't answer any more.
-fn check_missing_gateways(missing: &[Missing]) -> Vec<Finding> {
-    if missing.is_empty() {
-        return vec![Finding::passed("no events wait in missing gateways")];
-    }
-    let to_finding = |missing: &Missing| {
-        let (gateway, since, events) = (&missing.gateway, &missing.since, missing.events);
-        // Statuses don't say whether there is a store, and a stored journal is named like a gateway without one.
-        let advice = if gateway.ends_with(LOCAL_SUFFIX) {
-            "That is an upper bound of what is at risk, since other gateways deliver those that have a second copy. Bring the gateway back with its volume"
-        } else {
-            "If it is in a store, they are safe until a gateway adopts it. Otherwise bring the gateway back"
-        };
-        Finding::failed(format!(
-            "the journal of gateway {gateway} hasn't responded since {since}, and {events} accepted events wait in it, dead letters included. {advice}, or give them up (zen-fabric abandon {gateway})"
-        ))
-    };
-    missing.iter().map(to_finding).collect()
 }
 
 /// Returns a finding for each unusable limit in the annotations of Namespaces; none if these may not be listed.
@@ -454,19 +430,6 @@ fn check_same_build(leases: &[MemberRecord]) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_a_local_journal_surely_needs_its_volume() {
-        let missing = ["gw-0", "gw-0-local"].map(|name| Missing {
-            gateway: name.to_owned(),
-            ..Missing::default()
-        });
-        let findings = check_missing_gateways(&missing);
-        assert!(findings[0].text.contains("in a store, they are safe"));
-        assert!(!findings[0].text.contains("volume"));
-        assert!(findings[1].text.contains("upper bound"));
-        assert!(findings[1].text.contains("back with its volume"));
-    }
 
     #[test]
     fn old_statuses_prove_no_health() {

@@ -3,6 +3,7 @@
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
 pub mod abandon;
+mod absences;
 pub mod approve;
 pub mod certify;
 pub mod check;
