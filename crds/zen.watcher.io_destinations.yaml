@@ -3369,6 +3369,53 @@ spec:
               observedGeneration: -1
             description: State of the Destination, as Zen Fabric reports it.
             properties:
+              awaitedJournals:
+                description: >-
+                  The journals that may have ordered events for the Destination. While one is
+                  silent, later events wait.
+                items:
+                  description: >-
+                    A journal that may have ordered events for the Destination, so that later ones
+                    wait while it is silent.
+                  properties:
+                    gateway:
+                      description: "Name of the journal, as `zen-fabric abandon` takes it: that of its gateway's Pod, with `-local` for the volume of a gateway with a store."
+                      maxLength: 253
+                      type: string
+                    givenUp:
+                      description: >-
+                        Whether no event waits for it any more, because of `waitForGateway` or
+                        `zen-fabric abandon`.
+                      type: boolean
+                    heldLanes:
+                      description: "Set if its gateway has stopped as planned: the lanes in which it has left events, as a bitmap in hexadecimal. Only those wait."
+                      maxLength: 256
+                      type: string
+                    log:
+                      description: "Id of the journal. Absent: the core knows of it only from other gateways."
+                      maxLength: 16
+                      type: string
+                    replaced:
+                      description: >-
+                        Whether its gateway has come back with another journal, as after the loss of
+                        its volume.
+                      type: boolean
+                    silentSince:
+                      description: "Since when it hasn't answered. Absent: for less than a minute."
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    stored:
+                      description: Whether it is in the store.
+                      type: boolean
+                  required:
+                  - gateway
+                  type: object
+                maxItems: 64
+                type: array
+                x-kubernetes-list-type: atomic
               awaySubscribers:
                 description: >-
                   Former `subscribers` that are deleted, disabled or no longer admitted. Events

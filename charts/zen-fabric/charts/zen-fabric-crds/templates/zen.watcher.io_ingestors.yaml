@@ -582,7 +582,7 @@ spec:
                             any gateway has accepted them.
                           type: boolean
                         waitForGateway:
-                          description: "Time for which ordered events wait for a lost gateway that has some, 2m to 168h. Default: 15m."
+                          description: "Time after which ordered events overtake those of a gateway that is away, 2m to 168h. Default: they wait until it returns, or until `zen-fabric abandon`."
                           maxLength: 22
                           minLength: 2
                           pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
