@@ -44,13 +44,12 @@ use kube::{
     },
 };
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep_until};
 
 use self::tenure::Tenures;
 pub use self::{metrics::Metrics, pacing::Pacer};
 use crate::{Context, loops::ControlLoops};
 use api::{Destination, destination::Subscribers};
-use base::{Bucket, DestinationUid, IngestorUid};
+use base::{Bucket, DestinationUid, IngestorUid, wait::sleep_until};
 use informer::SharedWatches;
 use ops::kube::{client, trouble::LogThrottle, waits::WatchBackoff};
 
@@ -96,12 +95,12 @@ pub async fn manage(context: Arc<Context>, pacer: Arc<Pacer>, metrics: Metrics) 
     };
     let (mut buckets, mut full_pass_at) = (context.ownership.owned(), context.clock.instant());
     let (mut bucket_changes, mut tenures) = (context.ownership.changes(), Tenures::default());
-    let mut watch_at = Instant::now();
+    let mut watch_at = context.clock.instant();
     loop {
         let next_event = async {
             // A release waits for its loops, so they must be stopped also while the watch backs off.
-            if watch_at > Instant::now() {
-                sleep_until(watch_at).await;
+            if watch_at > context.clock.instant() {
+                sleep_until(&*context.clock, Some(watch_at)).await;
             }
             events.next().await
         };
@@ -117,7 +116,7 @@ pub async fn manage(context: Arc<Context>, pacer: Arc<Pacer>, metrics: Metrics) 
         };
         let now = context.clock.instant();
         if let Some(Err(error)) = &event {
-            watch_at = Instant::now() + log_throttle.log_interruption("Destinations", error, now);
+            watch_at = now + log_throttle.log_interruption("Destinations", error, now);
         }
         let earlier_buckets = std::mem::replace(&mut buckets, context.ownership.owned());
         let has_changed =

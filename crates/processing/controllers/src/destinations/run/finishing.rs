@@ -33,7 +33,7 @@ impl DestinationLoop {
         if !self.gateways.is_pinned() && !self.is_ahead_of_position && !self.awaits_receiver() {
             self.state.journal_id = None;
         }
-        self.write_final_status(tenure).await;
+        Box::pin(self.write_final_status(tenure)).await;
     }
 
     fn awaits_receiver(&self) -> bool {
