@@ -1,7 +1,7 @@
 //! Tests `zen-fabric abandon`, with which an operator gives up the events of a gateway that never comes back.
 
 use api::{
-    Ingestor,
+    Destination, Ingestor,
     ingestor::{Counters, Waiting},
 };
 use base::time::{Clock as _, SystemClock};
@@ -118,4 +118,33 @@ async fn the_loss_of_a_local_journal_is_only_an_upper_bound() {
     assert_contains(events[0].note.as_ref().unwrap(), "At most 7 accepted");
     let out = cluster.run("abandon gateway-2").await.quiet();
     assert!(!out.contains("upper bound"), "{out}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ends_the_wait_of_ordered_events_for_a_journal_without_listed_events() {
+    let cluster = Cluster::new().await;
+    let now = jiff::Timestamp::from_second(SystemClock.now().0 / 1_000).unwrap();
+    let api = cluster.api::<Destination>("team-a");
+    let spec = json!({ "http": { "url": "https://a.test" } });
+    api.create_from(json!({ "metadata": { "name": "billing" }, "spec": spec }))
+        .await;
+    let awaited = json!([
+        { "gateway": "gateway-0", "log": "00000001" },
+        { "gateway": "gateway-1", "log": "00000002", "silentSince": "2026-01-01T00:00:00Z" },
+        { "gateway": "gateway-2", "stored": true, "silentSince": now.to_string() },
+    ]);
+    api.merge_status("billing", json!({ "awaitedJournals": awaited }))
+        .await;
+
+    let answering = cluster.run("abandon gateway-0").await;
+    answering.complains(1, "these are: gateway-1, gateway-2");
+    let too_early = cluster.run("abandon gateway-2").await;
+    too_early.complains(1, "it may still come back. Try again from");
+    let out = cluster.run("abandon gateway-1").await.quiet();
+    assert_contains(&out, "team-a/billing: its ordered events go on");
+    let destination = api.get("billing").await.unwrap();
+    assert_eq!(
+        destination.annotations()["zen.io/abandoned"],
+        "gateway-1=2026-01-01T00:00:00Z"
+    );
 }

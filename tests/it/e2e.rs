@@ -15,6 +15,7 @@ mod hooks;
 mod object_health;
 mod open_files;
 mod operations;
+mod order;
 mod own_services;
 pub(crate) mod process;
 mod quarantine;

@@ -9,6 +9,8 @@ mod outbox;
 mod session;
 mod sessions;
 mod state_feed;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
