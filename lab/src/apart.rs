@@ -20,9 +20,10 @@ use tokio::{
     signal::unix::{SignalKind, signal},
 };
 
-use crate::{plan::link, shell::script};
+use crate::{plan::link, pod_logs, shell::script};
 
-/// Locks `dir` while the returned file is open, and deletes what an earlier lab has left there, except its images.
+/// Locks `dir` while the returned file is open, and deletes what an earlier lab has left there, except its images
+/// and the logs of failed parts.
 pub(crate) fn claim(dir: &Path) -> Result<File> {
     make_folder(dir)?;
     let lock = dir.join("lock");
@@ -31,7 +32,7 @@ pub(crate) fn claim(dir: &Path) -> Result<File> {
         "use {}: another lab runs there; stop it, or choose another folder with --dir",
         dir.display()
     ))?;
-    clear(dir, &["lock", "images"])?;
+    clear(dir, &["lock", "images", pod_logs::KEPT])?;
     Ok(lock)
 }
 

@@ -23,6 +23,7 @@ mod guide;
 mod manual;
 mod metrics;
 mod plan;
+mod pod_logs;
 mod relay;
 mod release;
 mod shell;
@@ -150,7 +151,11 @@ async fn inside(cli: &Cli) -> Result<bool> {
     let cluster = Cluster::open(&lab, "eu").await?;
     open_to_machine(&cluster).await?;
     if !cli.trials.is_empty() {
-        return Box::pin(trial::run(&cli.plan, cluster, &cli.trials)).await;
+        let outcome = tokio::select! {
+            outcome = Box::pin(trial::run(&cli.plan, cluster, &cli.trials)) => outcome,
+            error = pod_logs::follow(&lab) => Err(error),
+        };
+        return outcome.inspect_err(|_| pod_logs::keep(&lab, &cli.trials[0]));
     }
     let guide = Guide(&cluster);
     let _receiver = guide.start_cluster(Size::ThreeZones).await?;

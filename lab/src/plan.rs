@@ -34,7 +34,7 @@ pub(crate) struct Plan {
     /// Take the program, the image and the chart from this folder, which `make release` has made
     #[arg(long, value_name = "DIR", conflicts_with_all = ["binary", "others"], value_parser = absolute)]
     release: Option<PathBuf>,
-    /// Folder for the lab's files; the lab deletes everything in it but its images at the start
+    /// Folder for the lab's files; the lab deletes everything in it at the start, but its images and the logs of failed parts
     #[arg(long, default_value = "target/lab", value_parser = absolute)]
     pub(crate) dir: PathBuf,
 }

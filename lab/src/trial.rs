@@ -30,8 +30,8 @@ use crate::{
     cluster::{Cluster, PODS, Size},
     guide::NAMESPACE,
     plan::Plan,
-    print_line,
-    shell::{REPOSITORY, output_of},
+    pod_logs, print_line,
+    shell::{REPOSITORY, Shell, output_of},
 };
 
 /// Names and descriptions of the trials on one node, which leaves the CPUs to their load.
@@ -154,15 +154,19 @@ pub(crate) async fn run(plan: &Plan, cluster: Cluster, names: &[String]) -> Resu
         "release" => trial.release().await,
         _ => Err(Error::new(format!("find the trial {name}"))),
     }?;
-    Ok(report(&results))
+    Ok(report(&trial.cluster.shell, &results))
 }
 
-/// Prints results; returns whether all goals are met.
-fn report(results: &[Measured]) -> bool {
+/// Prints the results of a part, and keeps the Pods' logs if it misses a goal; returns whether all are met.
+fn report(lab: &Shell, results: &[Measured]) -> bool {
     for measured in results {
         print_line(&measured.lines());
     }
-    results.iter().all(|measured| measured.met != Some(false))
+    let missed = results.iter().find(|measured| measured.met == Some(false));
+    if let Some(missed) = missed {
+        pod_logs::keep(lab, &missed.row);
+    }
+    missed.is_none()
 }
 
 /// Returns the result for a number of things with its goal.

@@ -20,7 +20,7 @@ use super::{counted, report};
 use crate::{
     cluster::{Cluster, Size},
     guide::Guide,
-    print_progress,
+    pod_logs, print_progress,
     traffic::{Tally, Traffic},
 };
 
@@ -97,9 +97,10 @@ pub(super) async fn run(cluster: &Cluster, names: &[String]) -> Result<bool> {
             begun: Moment::now(),
         };
         match Box::pin(part.run()).await {
-            Ok(results) => passed &= report(&results),
+            Ok(results) => passed &= report(&cluster.shell, &results),
             Err(error) => {
                 print_progress(&format!("{name} FAILED: {}", error.chain()));
+                pod_logs::keep(&cluster.shell, name);
                 passed = false;
             }
         }

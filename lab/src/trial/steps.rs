@@ -10,7 +10,7 @@ use harness::{
 use tokio::time::sleep;
 
 use super::{counted, report};
-use crate::{cluster::Cluster, print_progress, traffic::Tally};
+use crate::{cluster::Cluster, pod_logs, print_line, print_progress, shell::Shell, traffic::Tally};
 
 /// Requests a second of the sender that accompanies the steps.
 pub(super) const STEADY_RATE: u32 = 5;
@@ -54,6 +54,7 @@ impl<'c> Steps<'c> {
             Err(error) => {
                 print_progress(&format!("=== {name} FAILED: {}", error.chain()));
                 self.failed_steps.update(|count| count + 1);
+                pod_logs::keep(self.lab(), name);
                 self.explain().await;
             }
         }
@@ -61,7 +62,7 @@ impl<'c> Steps<'c> {
     }
 
     pub(super) async fn judge(&self, results: &[Measured]) {
-        if !report(results) {
+        if !report(self.lab(), results) {
             self.has_missed_goal.set(true);
             self.explain().await;
         }
@@ -75,7 +76,13 @@ impl<'c> Steps<'c> {
             self.failed_steps.get(),
             &ZERO,
         );
-        report(&[failed]) && !self.has_missed_goal.get()
+        print_line(&failed.lines());
+        self.failed_steps.get() == 0 && !self.has_missed_goal.get()
+    }
+
+    /// All clusters have the same folder.
+    fn lab(&self) -> &Shell {
+        &self.clusters[0].shell
     }
 
     async fn show_progress(&self, name: &str) -> ! {
