@@ -13,6 +13,7 @@ mod omitted_flags;
 mod outage;
 mod recovery;
 mod ring;
+mod scale_down;
 mod second_copies;
 mod servers;
 pub(crate) mod service;

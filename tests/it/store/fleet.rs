@@ -34,7 +34,7 @@ pub(super) async fn offer_until_stored(url: &str, ingestor: &str, number: u64) -
 
 pub(super) struct Fleet {
     pub(super) gateways: Vec<Gateway>,
-    _core: Process,
+    core: Process,
     pub(super) service: Service,
     pub(super) cluster: Cluster,
     pub(super) installation: Installation,
@@ -60,6 +60,12 @@ pub(super) struct Gateway {
     may_keep_ordered_events: bool,
 }
 
+fn core_flags(pod: &str, gateways: &[Gateway]) -> String {
+    let address = |it: &Gateway| format!("127.0.0.1:{}", it.journal_port);
+    let addresses = gateways.iter().map(address).collect::<Vec<_>>().join(",");
+    format!("--pod-name={pod} --pod-uid={pod} --peer-port=0 --gateways={addresses}")
+}
+
 impl Fleet {
     /// Starts so many gateways with these further flags, and waits until all are ready.
     pub(super) async fn start(prefix: &'static str, gateways: usize, flags: &str) -> Self {
@@ -74,10 +80,8 @@ impl Fleet {
     pub(super) async fn without_gateways(prefix: &'static str, count: usize) -> Self {
         let (store, cluster) = (shared_store().await, Cluster::new().await);
         let installation = Installation::new(&cluster.kubeconfig).await;
-        let (mut gateways, mut addresses) = (Vec::new(), Vec::new());
+        let mut gateways = Vec::new();
         for number in 0..count {
-            let journal_port = reserved_port();
-            addresses.push(format!("127.0.0.1:{journal_port}"));
             let name = format!("gateway-{number}");
             gateways.push(Gateway {
                 data: installation.data(&name),
@@ -85,16 +89,14 @@ impl Fleet {
                 link: store.link().await.unwrap(),
                 process: None,
                 url: String::new(),
-                journal_port,
+                journal_port: reserved_port(),
                 may_store_locally: false,
                 may_keep_ordered_events: false,
             });
         }
-        let addresses = addresses.join(",");
-        let flags = format!("--pod-name=core-0 --pod-uid=uid --peer-port=0 --gateways={addresses}");
         Self {
+            core: installation.start("core", &core_flags("core-0", &gateways), &[]),
             gateways,
-            _core: installation.start("core", &flags, &[]),
             service: Service::start(&cluster.client).await,
             cluster,
             installation,
@@ -102,6 +104,27 @@ impl Fleet {
             prefix,
             sent: 0,
         }
+    }
+
+    /// Starts another core, and then stops the present one by SIGTERM, as a Deployment does.
+    pub(super) async fn replace_core(&mut self) {
+        let pod = format!("core-after-{}", self.core.pid());
+        let [ca, pki] = ["ca", &format!("{pod}-pki")].map(|it| self.installation.data(it));
+        let (ca, pki) = (ca.display(), pki.display());
+        let certify = format!("certify peer --ca {ca} --out {pki} --role core --pod-name {pod}");
+        zen_fabric(&certify).await.ok();
+        let flags = format!(
+            "{} --kubeconfig={} --peer-ca={pki}/ca.crt --peer-cert={pki}/tls.crt --peer-key={pki}/tls.key",
+            core_flags(&pod, &self.gateways),
+            self.installation.kubeconfig.display()
+        );
+        let data = self.installation.data(&pod);
+        let mut new = Process::run("core", &data, |command| command.args(flags.split(' ')));
+        new.ready::<Value>().await;
+        let mut old = std::mem::replace(&mut self.core, new);
+        send_signal(old.pid(), Signal::TERM).unwrap();
+        let status = old.ended().await;
+        assert!(status.success(), "{status}");
     }
 
     /// Starts these gateways with the store and further flags, and waits until they are ready.

@@ -15,7 +15,7 @@ use super::{
 use crate::common::{api::ingestor_manifest, eventually, web::Sender};
 use api::{Destination, Ingestor};
 
-async fn take_the_store_away(fleet: &Fleet) {
+pub(super) async fn take_the_store_away(fleet: &Fleet) {
     for gateway in &fleet.gateways {
         gateway.link.refuse();
     }
