@@ -305,7 +305,7 @@ load-journal: ## The trimming bar of the journal: 2,000,000 records, one paused 
 	ZEN_JOURNAL_RECORDS=2000000 $(CARGO) test --release --features testing -p zen-fabric-journal --test journal trim::
 
 chaos: api-server shipped harness ## Break a fleet of real processes; S=name: that scenario alone, ARGS=--short: each in a minute or two
-	$(if $(filter gateway-loss store-away ring-loss ring-store region-loss recovery-faults,$(or $(S),store-away)),./tools/provide.sh seaweedfs)
+	$(if $(filter gateway-loss store-away ring-loss ring-store rollout region-loss recovery-faults,$(or $(S),store-away)),./tools/provide.sh seaweedfs)
 	@# For the scenario `clock`, which needs a dynamically linked program.
 	$(CARGO) build $(PROGRAM)
 	$(CHAOS) $(ARGS) run $(S)

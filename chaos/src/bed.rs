@@ -2,14 +2,17 @@
 //! policies, and an identity for each process, as a kubelet would give it.
 
 pub mod clock;
+pub mod dns;
 pub mod fleet;
 pub mod forwarding;
 pub mod identity;
 pub mod links;
+pub mod network;
 pub mod ring;
 
 use std::{
     fs,
+    net::SocketAddr,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -72,6 +75,12 @@ impl Bed {
         };
         bed.install().await?;
         Ok(bed)
+    }
+
+    /// Returns the API server's address, as the target of a proxy.
+    fn api_server(&self) -> Result<SocketAddr> {
+        let address = self.cluster.url().trim_start_matches("https://").parse();
+        address.attempt("understand the API server's address")
     }
 
     async fn install(&self) -> Result<()> {

@@ -22,6 +22,7 @@ mod region_failover;
 mod region_loss;
 mod ring;
 mod rolling;
+mod rollout;
 mod scale;
 mod store;
 mod store_away;
@@ -113,6 +114,8 @@ pub const ALL: &[Scenario] = scenarios! {
         "With a ring and a store, a lost volume loses no event, also while the store is away, and a lone gateway then answers 503"
     "upgrade" upgrade::upgrade:
         "An upgrade from the program of --older and a rollback, with two gateways and a ring, refuse and lose no event"
+    "rollout" rollout::rollout:
+        "Replacing all cores and gateways at once, with cached DNS and a slow API server, keeps the order and repeats no notification"
     "order" order::order:
         "With three gateways, no event overtakes an earlier one of its key while gateways, cores and the receiver are killed"
     "rate-limit" order::rate_limit:

@@ -1,4 +1,4 @@
-//! Runs short chaos scenarios as tests: cores and a gateway are killed, as real processes with a real kube-apiserver.
+//! Runs short chaos scenarios as tests: cores and gateways are killed or replaced, as real processes with a real kube-apiserver.
 //!
 //! A test checks what must hold anywhere. How fast a takeover is depends on the machine, and `make chaos` measures it.
 
@@ -65,4 +65,10 @@ async fn confirmed_events_survive_lost_volumes() {
 #[ignore = "needs kube-apiserver: make test-long"]
 async fn ordered_events_keep_their_order_through_kills() {
     run("order").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs kube-apiserver, SeaweedFS and unshare: make test-long"]
+async fn a_rollout_keeps_the_order_and_repeats_no_notification() {
+    run("rollout").await;
 }

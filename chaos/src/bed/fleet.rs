@@ -4,6 +4,7 @@ use std::{
     ffi::OsString,
     net::SocketAddr,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use base::tasks::Tasks;
@@ -15,7 +16,15 @@ use harness::{
 };
 use peer::{PeerIdentity, Role, ca::Dev};
 
-use super::{Bed, FLEET, SYSTEM, clock::WrongClock, identity::Identity, links::Links, ring};
+use super::{
+    Bed, FLEET, SYSTEM,
+    clock::WrongClock,
+    dns::{self, Caches},
+    identity::Identity,
+    links::Links,
+    network::Network,
+    ring,
+};
 
 /// Means for faults that must be there from a core's start.
 #[derive(Debug, Default)]
@@ -30,6 +39,8 @@ pub struct Wiring {
     pub store_flags: Option<Vec<String>>,
     /// Address of each gateway in the ring; empty for a fleet without one.
     pub ring: Vec<SocketAddr>,
+    /// If set, all processes reach the API server through it, and find the gateways of the ring in its DNS.
+    pub network: Option<Arc<Network>>,
 }
 
 /// Gateway and cores of one chaos test. They end when the test cluster ([`Bed`]) is dropped.
@@ -52,10 +63,17 @@ impl Fleet {
     pub async fn start(bed: &Bed, binary: PathBuf, cores: usize, wiring: Wiring) -> Result<Self> {
         let authority = Dev::create(&bed.dir.join("pki"));
         let authority = authority.attempt("make an authority for the fleet's certificates")?;
-        let gateway = start_gateway(bed, &authority, &binary, &wiring, 0).await?;
+        if let Some(network) = &wiring.network {
+            network.api_server.set_target(Some(bed.api_server()?));
+            network.dns.publish(&wiring.ring)?;
+        }
+        let mut gateway = start_gateway(bed, &authority, &binary, &wiring, 0).await?;
+        gateway.ready().await?;
         let mut more_gateways = Vec::new();
         for number in 1..=wiring.more_gateways {
-            more_gateways.push(start_gateway(bed, &authority, &binary, &wiring, number).await?);
+            let mut gateway = start_gateway(bed, &authority, &binary, &wiring, number).await?;
+            gateway.ready().await?;
+            more_gateways.push(gateway);
         }
         let mut fleet = Self {
             gateway,
@@ -96,14 +114,36 @@ impl Fleet {
             program = "env".into();
             args = [clock.env_args(&bed.dir)?, args].concat();
         }
+        if let Some(network) = &self.wiring.network {
+            let in_dns = network.dns.env_args(Caches::of_core(number));
+            args = [in_dns, vec![program.into()], args].concat();
+            program = "env".into();
+        }
         let mut core = Node::new(Some(&bed.cluster), &program, &bed.dir, &identity.pod, args)?;
         core.start()?;
         self.cores.push(core);
         Ok(())
     }
 
+    /// Starts a gateway whose Pod is gone in a new one, with another address and the same volume. Does not wait until
+    /// it is ready.
+    pub async fn replace_gateway(&mut self, bed: &Bed, number: usize) -> Result<()> {
+        let failure = || Error::new(format!("move gateway-{number}: it isn't in DNS"));
+        let network = self.wiring.network.as_ref().ok_or_else(failure)?;
+        *self.wiring.ring.get_mut(number).ok_or_else(failure)? = ring::free_address()?;
+        network.dns.publish(&self.wiring.ring)?;
+        let new = start_gateway(bed, &self.authority, &self.binary, &self.wiring, number).await?;
+        *self.gateways().nth(number).ok_or_else(failure)? = new;
+        Ok(())
+    }
+
     /// Starts a new core's proxies, if it is to have any; returns the flags for its connections.
     async fn connect(&mut self, bed: &Bed, identity: &Identity) -> Result<Vec<OsString>> {
+        if let Some(network) = &self.wiring.network {
+            identity.connect_through(bed, network.api_server.address())?;
+            let gateways = format!("--gateways={}:{}", dns::NAME, network.journal_port);
+            return Ok(vec!["--peer-port=0".into(), gateways.into()]);
+        }
         let gateway = self.gateway.address("journal")?;
         let Some(tasks) = &self.wiring.proxies else {
             let addresses = self
@@ -181,6 +221,7 @@ pub fn hooks_of(gateway: &Node) -> Result<String> {
     ))
 }
 
+/// Does not wait until the gateway is ready.
 async fn start_gateway(
     bed: &Bed,
     authority: &Dev,
@@ -193,18 +234,25 @@ async fn start_gateway(
     let mut args = common_args(bed, authority, Role::Gateway, &identity)?;
     // The same ports after a restart, as a Service gives them.
     args.push(format!("--gateway-port={}", reserve_port()?).into());
-    args.push(format!("--journal-port={}", reserve_port()?).into());
+    let network = wiring.network.as_ref();
+    let journal_port = network.map_or_else(reserve_port, |it| Ok(it.journal_port))?;
+    args.push(format!("--journal-port={journal_port}").into());
     args.push("--receiver-networks=127.0.0.1/32".into());
     args.extend(wiring.gateway_flags.iter().map(OsString::from));
     let mut variables = Vec::new();
     if let Some(address) = wiring.ring.get(number) {
         args.push(format!("--journal-bind={}", address.ip()).into());
-        variables.push(ring::variable(&wiring.ring));
+        let in_dns = network.map(|_| format!("ZEN_RING={}:{}", dns::NAME, ring::PORT).into());
+        variables.push(in_dns.unwrap_or_else(|| ring::variable(&wiring.ring)));
     }
     if let Some(flags) = &wiring.store_flags {
         args.extend(flags.iter().map(OsString::from));
         args.push(format!("--store-journal={}", identity.pod).into());
         variables.extend(store::variables());
+    }
+    if let Some(network) = network {
+        identity.connect_through(bed, network.api_server.address())?;
+        variables.extend(network.dns.env_args(Caches::of_gateway(number)));
     }
     let (program, args) = (
         Path::new("env"),
@@ -212,7 +260,6 @@ async fn start_gateway(
     );
     let mut gateway = Node::new(Some(&bed.cluster), program, &bed.dir, &identity.pod, args)?;
     gateway.start()?;
-    gateway.ready().await?;
     Ok(gateway)
 }
 

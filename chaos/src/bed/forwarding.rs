@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
@@ -28,6 +29,7 @@ use serde_json::{Value, json};
 use super::{
     Bed,
     fleet::{Fleet, Wiring, hooks_of},
+    network::Network,
     ring,
 };
 
@@ -56,6 +58,8 @@ pub struct Setup {
     pub has_ring: bool,
     /// Further flags of each gateway.
     pub flags: Vec<String>,
+    /// It needs the ring, which gives each gateway an address of its own.
+    pub network: Option<Arc<Network>>,
 }
 
 impl Default for Setup {
@@ -65,6 +69,7 @@ impl Default for Setup {
             has_store: true,
             has_ring: false,
             flags: Vec::new(),
+            network: None,
         }
     }
 }
@@ -141,6 +146,7 @@ impl ForwardingFleet {
             ring: (0..ring_size)
                 .map(|_| ring::free_address())
                 .collect::<Result<_>>()?,
+            network: setup.network,
             ..Wiring::default()
         };
         Ok(Self {

@@ -26,6 +26,20 @@ pub struct Identity {
     pub kubeconfig: PathBuf,
 }
 
+impl Bed {
+    /// Marks a Pod as terminating, as its controller does before the kubelet sends SIGTERM.
+    pub async fn delete_pod(&self, pod: &str) -> Result<()> {
+        self.system.delete(PODS, pod).await
+    }
+
+    /// Removes a Pod whose process has ended, as its kubelet does.
+    pub async fn remove_pod(&self, pod: &str) -> Result<()> {
+        let path = format!("{}/{pod}?gracePeriodSeconds=0", self.system.path(PODS));
+        let answer = self.system.send(Method::DELETE, &path, None).await;
+        answer.into_result(format!("remove {pod}")).map(drop)
+    }
+}
+
 impl Identity {
     /// Creates a Pod and a kubeconfig with the Pod's service account token.
     pub async fn create(bed: &Bed, account: &str, pod: &str) -> Result<Self> {

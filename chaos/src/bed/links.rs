@@ -25,15 +25,13 @@ impl Links {
         peer_port: u16,
         gateway: SocketAddr,
     ) -> Result<Self> {
-        let api_server = bed.cluster.url().trim_start_matches("https://").parse();
-        let api_server = api_server.attempt("understand the API server's address")?;
         let proxy_to = async |target: SocketAddr| {
             let proxy = Proxy::start(tasks).await.attempt("start a proxy");
             proxy.inspect(|proxy| proxy.set_target(Some(target)))
         };
         Ok(Self {
             peers: proxy_to((Ipv4Addr::LOCALHOST, peer_port).into()).await?,
-            api_server: proxy_to(api_server).await?,
+            api_server: proxy_to(bed.api_server()?).await?,
             gateway: proxy_to(gateway).await?,
         })
     }

@@ -15,7 +15,7 @@ use harness::{
 use super::fleet::Fleet;
 
 /// The default of `--ring-port`. Each gateway has it on an address of its own, as in a cluster.
-const PORT: u16 = 8088;
+pub(super) const PORT: u16 = 8088;
 
 /// Longest wait for a ring's members. A timeout removes one for 10 s, and a stored journal returns within 20 s.
 const JOINED_WITHIN: Duration = Duration::from_secs(90);

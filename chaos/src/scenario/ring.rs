@@ -33,6 +33,7 @@ pub(super) async fn ring(options: &Options) -> Result<Figures> {
         has_store: false,
         has_ring: !options.too_strong,
         flags: vec![SHUTDOWN_DELAY.to_owned()],
+        ..Setup::default()
     };
     let mut awaited = forwarder("awaited", unordered());
     awaited["spec"]["source"]["webhook"]["response"] = json!({ "after": DESTINATION });

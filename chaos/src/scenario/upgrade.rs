@@ -95,6 +95,7 @@ impl Rollout {
             has_store: false,
             has_ring: true,
             flags: vec![SHUTDOWN_DELAY.to_owned()],
+            ..Setup::default()
         };
         let mut manifest = ingestor("events", Dedup::PerEvent);
         manifest["spec"]["output"] = unordered();
