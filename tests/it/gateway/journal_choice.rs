@@ -74,6 +74,7 @@ impl TwoJournals {
             history_disk: Arc::new(SimDisk::new(4)),
             has_lease: Condition::default(),
             is_writable: Condition::new(move || flag.load(Relaxed)),
+            is_held: Condition::default(),
             is_adopted: false,
             registry: &registries[1],
             tasks: &world.tasks,

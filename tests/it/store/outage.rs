@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use api::Ingestor;
+use serde_json::json;
 
 use super::{
     fleet::Fleet,
@@ -54,6 +55,41 @@ async fn with_prefer_events_pass_an_outage_and_a_scale_down_leaves_only_ordered_
     fleet.start_gateways(&[1], "").await;
     fleet.service.until_it_has(&stranded).await;
     until_backlog(&fleet, 0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs SeaweedFS: make test-ignored"]
+async fn a_new_key_flows_in_an_outage_while_one_with_stored_events_waits() {
+    let mut fleet = Fleet::without_gateways("lapsed", 3).await;
+    // The events up to number 6 have the old key.
+    let entry = json!({ "name": "service", "key": "body.n <= 6 ? 'old' : 'new'", "ordered": true });
+    let spec = json!({ "output": { "destinations": [entry] } });
+    fleet.change::<Ingestor>(ORDERED, spec).await;
+    fleet.start_gateways(&[0, 1, 2], "").await;
+    for gateway in &fleet.gateways {
+        gateway.until_available().await;
+    }
+    fleet.service.go_down();
+    let mut old = fleet.send(ORDERED, &[0, 1, 2], 3).await;
+    fleet.gateways[2].stop().await;
+    fleet.until_adopted(2, BOTH).await;
+    until_backlog(&fleet, 3).await;
+
+    for gateway in &fleet.gateways {
+        gateway.link.silence();
+    }
+    // The first write at each gateway stays in doubt.
+    old.extend(fleet.send(ORDERED, BOTH, 3).await);
+    tokio::time::sleep(PAST_ADOPTION).await;
+    fleet.service.come_back();
+    let new = fleet.send(ORDERED, BOTH, 4).await;
+    fleet.service.gets_in_order(&new).await;
+    assert_eq!(fleet.service.requests_for(&old), 0);
+
+    for gateway in &fleet.gateways {
+        gateway.link.mend();
+    }
+    fleet.service.gets_in_order(&old).await;
 }
 
 /// Waits until the ordered Ingestor's status has so many events that aren't sent.

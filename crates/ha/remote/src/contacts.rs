@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 
 use crate::pb;
 use base::LogId;
+use reports::pace::Holders;
 
 /// How long an adopter names a journal's silent holder. By then Kubernetes has noticed a dead node itself.
 pub const SILENCE_REPORTED_FOR: Duration = Duration::from_mins(1);
@@ -42,6 +43,7 @@ struct Table {
     by_address: BTreeMap<SocketAddr, Contact>,
     /// The addresses that the names in `--gateways` resolve to. `None`: the first lookup hasn't ended.
     resolved: Option<BTreeSet<SocketAddr>>,
+    holders: Holders,
 }
 
 /// The contact with each address at which a core looks for a gateway.
@@ -72,6 +74,8 @@ pub struct Hearsay {
     pub has_all_stored: bool,
     /// The gateways that run, and that this core doesn't hear.
     pub unheard: BTreeSet<String>,
+    /// For a stored journal, the local one whose answer may have its lapsed marks.
+    pub trusted_holders: BTreeMap<LogId, LogId>,
 }
 
 impl Contact {
@@ -81,6 +85,15 @@ impl Contact {
 
     fn is_process(&self, process: u64) -> bool {
         self.knowledge().is_some_and(|it| it.process == process)
+    }
+
+    fn name(&self) -> Option<&str> {
+        Some(self.knowledge()?.name.as_str()).filter(|it| !it.is_empty())
+    }
+
+    fn local_log(&self) -> Option<LogId> {
+        let mut journals = self.last_list.as_ref()?.journals.iter();
+        Some(LogId(journals.find(|it| it.name.is_empty())?.log))
     }
 }
 
@@ -124,6 +137,27 @@ impl Table {
         }
         unheard
     }
+
+    /// Follows a list that has just come from this address.
+    fn update_holders(&mut self, address: SocketAddr) {
+        let mut holders = std::mem::take(&mut self.holders);
+        if let Some(contact) = self.by_address.get(&address)
+            && let Some((list, gateway)) = contact.last_list.as_ref().zip(contact.local_log())
+        {
+            for journal in list.journals.iter().filter(|it| !it.name.is_empty()) {
+                holders.note_served(&journal.name, LogId(journal.log), journal.epoch, gateway);
+            }
+        }
+        for (_, contact) in self.answering() {
+            holders.note_running(contact.name(), contact.local_log());
+        }
+        for neighbour in self.neighbours() {
+            let mut contacts = self.by_address.values();
+            let known = contacts.find(|it| it.is_process(neighbour.process));
+            holders.note_running(Some(&neighbour.name), known.and_then(Contact::local_log));
+        }
+        self.holders = holders;
+    }
 }
 
 impl Contacts {
@@ -147,6 +181,7 @@ impl Contacts {
         let mut hearsay = Hearsay {
             has_all_stored: table.answering().next().is_some(),
             unheard: table.unheard(),
+            trusted_holders: table.holders.trusted(),
             ..Hearsay::default()
         };
         for (address, contact) in table.answering() {
@@ -202,9 +237,13 @@ impl Contacts {
 
     pub(crate) fn note_list(&self, address: SocketAddr, mut list: pb::JournalList) {
         list.journals.truncate(MAX_LISTED);
-        self.update(address, |contact| {
+        let mut table = self.table.lock();
+        if let Some(contact) = table.by_address.get_mut(&address) {
             (contact.link, contact.last_list) = (Link::Answering, Some(list));
-        });
+            table.update_holders(address);
+        }
+        drop(table);
+        self.changed.notify_one();
     }
 
     /// Notes that an attempt has failed, or that the lists have stopped coming.

@@ -185,6 +185,10 @@ impl Paced for WithFinalMarks {
         }
         answer
     }
+
+    fn lapsed_marks(&self, queue: &QueueId) -> Option<Marks> {
+        self.paced.lapsed_marks(queue)
+    }
 }
 
 #[cfg(test)]
@@ -208,6 +212,10 @@ mod tests {
                 marks: vec![(IngestorUid("i/billing".into()), marks)],
                 ..PaceAnswer::default()
             }
+        }
+
+        fn lapsed_marks(&self, _: &QueueId) -> Option<Marks> {
+            None
         }
     }
 

@@ -8,17 +8,25 @@
 //! Watches, routes, keys, limits, the ring and the regions exist once in a process, however many journals it serves.
 
 mod choice;
+mod lapsed;
 pub(crate) mod specs;
 mod unseen;
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use prometheus::Registry;
 use tokio::runtime::Handle as Runtime;
 use tokio_util::sync::CancellationToken;
 
 pub use self::choice::JournalChoice;
-use self::specs::SpecRecorder;
+use self::{
+    lapsed::{LapsedSource, WithLapsedMarks},
+    specs::SpecRecorder,
+};
 use super::{
     Error, Handle, PreparedGateway, Surroundings, facts::StatusTable, forwarding, handler::Shared,
     journal_usage, metrics::Metrics,
@@ -67,6 +75,8 @@ pub(crate) struct OpenJournal {
     pub(crate) open_writes: Arc<OpenWrites>,
     /// Holds while the journal has its lease, and its store doesn't stall.
     is_writable: Condition,
+    /// Empty for the local journal.
+    lapsed: OnceLock<LapsedSource>,
     /// Cancelled when the journal takes no more events.
     pub(crate) closing: CancellationToken,
     pub(crate) pools: Pools,
@@ -93,6 +103,7 @@ impl OpenJournal {
             fan_out: Arc::default(),
             open_writes: Arc::default(),
             is_writable: Condition::default(),
+            lapsed: OnceLock::new(),
             closing: CancellationToken::new(),
             pools,
             tasks: process.tasks.clone(),
@@ -113,6 +124,8 @@ pub struct StoredJournal<'a> {
     pub history_disk: Arc<dyn Disk>,
     /// No request to a receiver begins without it.
     pub has_lease: Condition,
+    /// Holds until the gateway gives the journal up, also while it lacks the lease.
+    pub is_held: Condition,
     /// Holds while the journal has its lease, and its store doesn't stall.
     pub is_writable: Condition,
     pub is_adopted: bool,
@@ -141,10 +154,19 @@ impl JournalHandle {
     ) -> Result<Self, Error> {
         journal_usage::start(&journal, process)?;
         let history = forwarding::start_history(&journal, history, shared, process)?;
+        let choice = Arc::clone(&shared.intake.choice);
+        let mut paced =
+            forwarding::start(&journal, history.as_deref(), has_lease, shared, process)?;
+        if journal.specs.is_none() && choice.has_store() {
+            paced = Arc::new(WithLapsedMarks {
+                local: paced,
+                choice: Arc::clone(&choice),
+            });
+        }
         Ok(Self {
-            paced: forwarding::start(&journal, history.as_deref(), has_lease, shared, process)?,
+            paced,
             history,
-            choice: Arc::clone(&shared.intake.choice),
+            choice,
             journal,
         })
     }
@@ -296,7 +318,13 @@ impl Handle {
             ..stored.history
         });
         let open = Arc::clone(&journal);
-        let handle = JournalHandle::start(open, history, stored.has_lease, shared, &process)?;
+        let has_lease = stored.has_lease;
+        let handle = JournalHandle::start(open, history, has_lease.clone(), shared, &process)?;
+        journal.lapsed.get_or_init(|| LapsedSource {
+            paced: handle.paced(),
+            has_lease,
+            is_held: stored.is_held,
+        });
         handle.choice.add(Arc::clone(&journal));
         let (client, stop) = (process.client, stored.tasks.token());
         stored.tasks.spawn("gateway-specs", async move {

@@ -6,6 +6,8 @@ base::declare_mistakes! {
     UnseenMeansDeleted,
     WaitingCountsAsStall,
     FloorPassesOpenWrite,
+    WriteInDoubtHoldsNoLane,
+    LapsedJournalCountsAsEmpty,
     AnswersWithoutCopy,
     CopiesCommand,
     OneDestinationIsEnough,

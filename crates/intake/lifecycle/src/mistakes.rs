@@ -2,6 +2,7 @@
 
 base::declare_mistakes! {
     AcceptsBeforeCoresKnow,
+    TakesOverBeforeCoresKnow,
     FailedDeletionCountsAsDone,
     PurgeEndsBeforeCheckpoint,
     PurgeIgnoresAge,

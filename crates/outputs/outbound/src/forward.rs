@@ -134,6 +134,9 @@ pub trait IngestorTable: Send + Sync + fmt::Debug + 'static {
 
     fn entry_policy(&self, queue: &QueueId) -> EntryPolicy;
 
+    /// Returns whether the gateway has seen a queue's Ingestor, and takes no events for it because of its spec.
+    fn is_refused(&self, queue: &QueueId) -> bool;
+
     /// `None`: no sender of the Ingestor gets the responses of this Destination.
     fn reply_mode(&self, ingestor: &IngestorUid, destination: &str) -> Option<ReplyMode>;
 

@@ -1,7 +1,10 @@
 //! Defines the call by which a core passes shares and marks between gateways (ADR 0043).
 
+mod holders;
+
 use std::fmt;
 
+pub use self::holders::Holders;
 use base::{
     DestinationUid, Epoch, Holder, IngestorUid, LogId, Millis,
     pace::{Bounds, Marks, Share, Usage},
@@ -42,13 +45,13 @@ pub struct PaceAnswer {
     /// By the clock that dates the gateway's events.
     pub time: Millis,
     /// Only from a local journal.
-    pub closed: Option<ClosedMarks>,
+    pub lapsed: Vec<LapsedMarks>,
 }
 
-/// The marks of a gateway's own stored journal, which it has had to close.
+/// The marks of a stored journal that the gateway has open, but whose lease it can't renew.
+/// They count only if [`Holders`] trusts that gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ClosedMarks {
-    pub name: String,
+pub struct LapsedMarks {
     pub log: LogId,
     /// By the queue's id.
     pub marks: Vec<(IngestorUid, Marks)>,
@@ -57,4 +60,7 @@ pub struct ClosedMarks {
 /// A gateway's side of the call.
 pub trait Paced: Send + Sync + fmt::Debug + 'static {
     fn pace(&self, asks: Vec<Ask>) -> PaceAnswer;
+
+    /// Returns the marks of a queue whose journal can't commit. It changes nothing. `None`: any lane may have events.
+    fn lapsed_marks(&self, queue: &IngestorUid) -> Option<Marks>;
 }

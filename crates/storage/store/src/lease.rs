@@ -75,6 +75,11 @@ impl Lease {
         self.times.lock().is_valid(self.now())
     }
 
+    /// Returns whether it will never be valid again. Only then can a write that has failed be in the store.
+    pub fn has_ended(&self) -> bool {
+        self.times.lock().has_ended
+    }
+
     /// Like [`Lease::is_valid`], but without regard to watchers: a dead peer says nothing about the store.
     pub(crate) fn is_renewed(&self) -> bool {
         self.times.lock().is_younger_than(LEASE, self.now())

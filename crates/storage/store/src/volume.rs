@@ -201,8 +201,9 @@ impl Volume {
 
     /// Ends the lease, and makes all calls fail, also those that wait. The first fault stays, and is returned.
     pub(crate) fn abort(&self, fault: Fault) -> Fault {
-        let first = self.fault.get_or_init(|| fault).clone();
+        // First, so that nobody sees a write fail while the lease lasts.
         self.lease.end();
+        let first = self.fault.get_or_init(|| fault).clone();
         self.aborted.cancel();
         // With the lock, no thread is between its look at the fault and its sleep.
         let _state = self.state.lock();

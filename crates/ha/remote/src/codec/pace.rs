@@ -8,7 +8,7 @@ use base::{
     IngestorUid, LogId, Millis,
     pace::{Bounds, LANES, Marks, Share, Turn, Usage},
 };
-use reports::pace::{Ask, ClosedMarks, MAX_ASKS, PaceAnswer, PaceRequest, Subject};
+use reports::pace::{Ask, LapsedMarks, MAX_ASKS, PaceAnswer, PaceRequest, Subject};
 
 /// Longest id of a forward queue, in bytes: an Ingestor's UID, and the name of a Destination.
 const MAX_QUEUE_ID: usize = MAX_UID + 254;
@@ -76,14 +76,14 @@ pub(crate) fn from_pace_answer(answer: PaceAnswer) -> pb::PaceResponse {
         lanes: lanes_of(&marks.by_lane),
         times: marks.by_lane.values().map(|at| at.0).collect(),
     };
+    let from_lapsed = |lapsed: LapsedMarks| pb::LapsedMarks {
+        log: lapsed.log.0,
+        marks: lapsed.marks.into_iter().map(from_marks).collect(),
+    };
     pb::PaceResponse {
         usages: answer.usages.into_iter().map(from_usage).collect(),
         marks: answer.marks.into_iter().map(from_marks).collect(),
-        closed: answer.closed.map(|closed| pb::ClosedMarks {
-            name: closed.name,
-            log: closed.log.0,
-            marks: closed.marks.into_iter().map(from_marks).collect(),
-        }),
+        lapsed: answer.lapsed.into_iter().map(from_lapsed).collect(),
         time: Some(answer.time.0),
     }
 }
@@ -101,16 +101,19 @@ pub(crate) fn parse_pace_answer(answer: pb::PaceResponse) -> Result<PaceAnswer, 
         let floor = Millis(marks.floor);
         Ok((parse_queue(marks.queue)?, Marks { floor, by_lane }))
     };
-    let parse_closed = |closed: pb::ClosedMarks| {
-        let marks = closed.marks.into_iter().map(parse_marks);
-        Ok(ClosedMarks {
-            name: closed.name,
-            log: LogId(closed.log),
+    let parse_lapsed = |lapsed: pb::LapsedMarks| {
+        let marks = lapsed.marks.into_iter().map(parse_marks);
+        Ok(LapsedMarks {
+            log: LogId(lapsed.log),
             marks: marks.collect::<Result<_, _>>()?,
         })
     };
     Ok(PaceAnswer {
-        closed: answer.closed.map(parse_closed).transpose()?,
+        lapsed: answer
+            .lapsed
+            .into_iter()
+            .map(parse_lapsed)
+            .collect::<Result<_, _>>()?,
         usages: answer
             .usages
             .into_iter()

@@ -92,3 +92,30 @@ fn a_dead_address_counts_only_while_all_gateways_run_0_7_0() {
     let hearsay = contacts.hearsay();
     assert!(hearsay.unheard.is_empty() && !hearsay.has_all_stored);
 }
+
+#[test]
+fn an_adopter_speaks_for_a_journal_until_its_own_gateway_is_heard_or_named() {
+    let mut of_0_7 = list(2, &[]);
+    of_0_7.knowledge = None;
+    for (other, is_trusted) in [
+        (list(2, &[1]), true),
+        (list(9, &[]), false),
+        (list(2, &[9]), false),
+        (of_0_7, false),
+    ] {
+        let contacts = seeded(&[at(1), at(2)]);
+        let mut serving = list(1, &[]);
+        serving.journals.push(pb::ListedJournal {
+            name: "gw-9".to_owned(),
+            log: 90,
+            epoch: 2,
+            ..Default::default()
+        });
+        contacts.note_list(at(1), serving);
+        contacts.note_list(at(2), other);
+        contacts.note_break(at(2));
+        contacts.note_list(at(1), list(1, &[]));
+        let holder = contacts.hearsay().trusted_holders.remove(&LogId(90));
+        assert_eq!(holder, is_trusted.then_some(LogId(1)));
+    }
+}

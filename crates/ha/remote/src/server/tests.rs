@@ -35,6 +35,10 @@ impl Paced for AnswersAll {
         }
         answer
     }
+
+    fn lapsed_marks(&self, _: &base::QueueId) -> Option<base::pace::Marks> {
+        None
+    }
 }
 
 /// Gives each bucket to `core-2` under epoch 2.

@@ -244,6 +244,14 @@ impl IngestorTable for StatusTable {
         }
     }
 
+    fn is_refused(&self, queue: &QueueId) -> bool {
+        queue.split_forward_queue().is_some_and(|(ingestor, _)| {
+            let state = self.state.read();
+            let facts = state.by_ingestor.get(&ingestor);
+            facts.is_some_and(|it| it.refused.is_some() && !it.serving)
+        })
+    }
+
     fn entry_policy(&self, queue: &QueueId) -> EntryPolicy {
         let state = self.state.read();
         let policy = queue.split_forward_queue().and_then(|(ingestor, name)| {

@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 use super::{confirm::AwaitedCopy, deliver::VerifiedRequest};
 use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
-use base::{Event, QueueId, blocking::run_blocking_if};
+use base::{Event, QueueId, blocking::run_blocking_if, planted};
 use decide::{
     forward::{
         self, CompiledQueue,
@@ -17,7 +17,7 @@ use decide::{
 };
 use endpoint::routes::{Route, Spec};
 use journal::Appending;
-use outbound::forward::IngestorTable as _;
+use outbound::forward::{IngestorTable as _, OpenWrite};
 use reports::facts::ForwardProblem;
 
 /// Time for which a sender waits until a new queue has read its Destination. Then the event is withheld, unless `when`
@@ -84,6 +84,7 @@ impl OpenJournal {
         event: Event,
         (route, spec): (&Route, &Spec),
         verified: &VerifiedRequest<'_>,
+        open_write: Option<&OpenWrite>,
     ) -> (Appending, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
         let mut queues = Cow::Borrowed(&*spec.forward_queues);
         if queues.iter().any(|it| self.may_be_filtered_publisher(it)) {
@@ -108,6 +109,13 @@ impl OpenJournal {
         self.report_failed_expressions(&errors);
         let after = route.endpoint.after.as_ref();
         let awaited = after.and_then(|(name, _)| AwaitedCopy::mark(&mut group, name));
+        // Only a stored journal has a lease to lose.
+        if let Some(write) = open_write.filter(|_| self.specs.is_some()) {
+            write.note_copies(&group.copies);
+            if planted!(WriteInDoubtHoldsNoLane) {
+                write.note_copies(&[]);
+            }
+        }
         let storing = self.log.append(&group, verified.compressed_body.as_ref());
         let queued = group.copies.into_iter().skip(group.withheld.len());
         let queues = queued.map(|copy| copy.ingestor);

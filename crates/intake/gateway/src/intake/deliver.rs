@@ -178,7 +178,8 @@ impl OpenJournal {
             let group = Group::new(Vec::new(), event);
             (self.log.append(&group, None), Vec::new(), None)
         } else {
-            Box::pin(self.store_with_copies(event, (route, spec), verified)).await
+            Box::pin(self.store_with_copies(event, (route, spec), verified, open_write.as_ref()))
+                .await
         };
         let replay_by = (spec.digest, verified.event.body.len());
         let appending = Box::pin(async move {

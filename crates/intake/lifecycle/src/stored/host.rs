@@ -102,6 +102,18 @@ impl StoredJournals {
         now < self.started_at + MAX_CLAIM_WAIT && !self.is_known_to_cores()
     }
 
+    /// A silent holder may have lost only the store. Cores go by its marks until they find this gateway.
+    async fn until_cores_distrust_last_holder(&self) {
+        while self.awaits_cores() {
+            tokio::time::sleep(CLAIM_POLL).await;
+        }
+        if !self.is_known_to_cores() {
+            warn!(
+                "has taken its journal from a silent gateway although not all cores have found this one; if that gateway still runs, ordered events can be overtaken until they do. Check DNS, and that cores reach this gateway"
+            );
+        }
+    }
+
     /// Opens a restored journal, within the limits of disk and memory that all journals of the gateway share.
     async fn open_journal(&self, held: &HeldJournal) -> Result<Arc<Wal>, String> {
         let journals = &self.neighbours.journals;
@@ -134,7 +146,7 @@ impl StoredJournals {
         let name = &held.name;
         let metrics = self.registries.add(name)?;
         register_metrics(&wal, &metrics.registry)?;
-        let leases = (held.lease.clone(), held.lease.clone());
+        let leases = (held.lease.clone(), held.lease.clone(), held.lease.clone());
         let handle = gateway.start_stored(gateway::journals::StoredJournal {
             journal: Arc::<Wal>::clone(&wal),
             history: history::Options {
@@ -144,6 +156,7 @@ impl StoredJournals {
             history_disk: Arc::clone(&held.history_disk),
             has_lease: Condition::new(move || leases.0.is_valid()),
             is_writable: Condition::new(move || leases.1.is_available()),
+            is_held: Condition::new(move || !leases.2.has_ended()),
             is_adopted: !held.is_own,
             registry: &metrics.registry,
             tasks,
@@ -164,6 +177,13 @@ impl StoredJournals {
         if held.is_own {
             self.recovery.follow_local_moves(&moves::parts_of(&journal));
             let offering = offer_to_senders(Arc::clone(&journal), Arc::clone(ports), held.is_new);
+            let (stored, was_silent) = (Arc::clone(self), held.silent_holder.is_some());
+            let offering = async move {
+                if was_silent && !planted!(TakesOverBeforeCoresKnow) {
+                    stored.until_cores_distrust_last_holder().await;
+                }
+                offering.await;
+            };
             tasks.spawn_until_stopped("store: offer", offering);
         }
         Ok(MountedJournal {

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 
 use super::{Forwarder, limiter::Limiter, order::Orders};
 use base::{
-    DestinationUid,
-    pace::{Share, Usage},
+    DestinationUid, QueueId,
+    pace::{Marks, Share, Usage},
     time::Clock,
 };
 use delivery::shares::Limit;
@@ -102,5 +102,9 @@ impl Paced for LimitsAndOrder {
             }
         }
         answer
+    }
+
+    fn lapsed_marks(&self, queue: &QueueId) -> Option<Marks> {
+        self.orders.lapsed_marks(queue)
     }
 }

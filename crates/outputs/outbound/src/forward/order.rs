@@ -3,10 +3,11 @@
 //! An Ingestor that is deleted and created again has another UID, and so another queue. Both queues share one order:
 //! cores get their marks merged, and each waits for the other as it would for another gateway.
 
+mod lapsed;
+
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{Arc, Weak},
-    time::{Duration, Instant},
 };
 
 use parking_lot::Mutex;
@@ -23,9 +24,6 @@ use base::{
 };
 use delivery::lanes::{Lanes, merged, wait_for};
 use journal::{fan_out::FanOutLog, forward::ForwardQueues};
-
-/// Time by which a core may know a new Ingestor before this gateway has its queue.
-const MAX_WATCH_LAG: Duration = Duration::from_secs(30);
 
 /// Names the order of all queues with the same namespace UID, Ingestor name and Destination name. It has the form of a
 /// queue's id, because cores ask by it once the Ingestor is deleted.
@@ -67,8 +65,6 @@ struct State {
     /// The Ingestor of the queue that has last joined each order.
     ingestor_by_order: HashMap<OrderId, Identity>,
     queues_by_order: HashMap<OrderId, BTreeMap<QueueId, Weak<SharedLanes>>>,
-    /// When a core has first and last asked for each queue that the gateway doesn't have.
-    unknown_queues: HashMap<QueueId, (Instant, Instant)>,
 }
 
 impl State {
@@ -118,14 +114,6 @@ impl Orders {
             !queues.is_empty()
         });
         (state.ingestor_by_order).retain(|order, _| state.queues_by_order.contains_key(order));
-    }
-
-    pub(super) fn expire_unknown_queues(&self) {
-        let now = self.clock.instant();
-        self.state
-            .lock()
-            .unknown_queues
-            .retain(|_, (_, last)| now < *last + MAX_WATCH_LAG);
     }
 
     pub(super) fn has_unordered_successor(&self, order: &OrderId) -> bool {
@@ -236,7 +224,7 @@ impl Orders {
     }
 
     fn lanes_in_order_of(&self, asked: &QueueId) -> Option<Vec<Arc<SharedLanes>>> {
-        let state = &mut *self.state.lock();
+        let state = &*self.state.lock();
         let order = state.order_by_queue.get(asked).unwrap_or(asked);
         let Some(queues) = state.queues_by_order.get(order) else {
             let may_have_events =
@@ -256,20 +244,20 @@ impl Orders {
 
     /// Returns whether a queue that the gateway is about to learn of may share the order of waiting events, or be that of
     /// a subscriber for which some wait. Its id tells only the Destination's name.
-    fn may_have_predecessor(&self, state: &mut State, unknown: &QueueId) -> bool {
-        let now = self.clock.instant();
-        let (first_asked_at, last_asked_at) = state
-            .unknown_queues
-            .entry(unknown.clone())
-            .or_insert((now, now));
-        *last_asked_at = now;
-        let is_candidate = |queue| {
+    fn may_have_predecessor(&self, state: &State, unknown: &QueueId) -> bool {
+        if unknown.0.starts_with(ORDER_ID_PREFIX) {
+            return false;
+        }
+        let is_candidate = |queue: &&QueueId| {
             destination_of(queue) == destination_of(unknown) && self.may_have_ordered_events(queue)
         };
-        !unknown.0.starts_with(ORDER_ID_PREFIX)
-            && now < *first_asked_at + MAX_WATCH_LAG
-            && (self.board.may_owe_events(&*self.fan_out_log)
-                || state.order_by_queue.keys().any(is_candidate))
+        let mut candidates = state.order_by_queue.keys().filter(is_candidate);
+        // A refused Ingestor may never get a queue. The gateway has seen it, and so the deletion of any predecessor.
+        if self.ingestors.is_refused(unknown) {
+            return candidates
+                .any(|it| self.ingestors.entry_state(it) == EntryState::IngestorDeleted);
+        }
+        self.board.may_owe_events(&*self.fan_out_log) || candidates.next().is_some()
     }
 
     fn may_have_ordered_events(&self, queue: &QueueId) -> bool {

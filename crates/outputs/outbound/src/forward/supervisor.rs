@@ -259,7 +259,6 @@ impl Supervisor {
     /// Forgets what no queue uses any more, and updates the Secrets to watch.
     fn sweep(&mut self) {
         let (shared, orders) = (&self.shared, &self.shared.limits_and_order.orders);
-        orders.expire_unknown_queues();
         shared.brokers.sweep();
         shared.http.sweep();
         shared.limits_and_order.sweep();

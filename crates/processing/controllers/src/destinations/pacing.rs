@@ -191,9 +191,16 @@ impl Pacer {
             let (asks, asked): (_, Vec<_>) = asks.drain(..asks.len().min(MAX_ASKS)).unzip();
             let asked_at = self.uptime(context);
             let call = gateway.pace(PaceRequest { holder, asks });
-            let Ok(Ok(answer)) = timeout(CALL_TIMEOUT, call).await else {
+            let Ok(Ok(mut answer)) = timeout(CALL_TIMEOUT, call).await else {
                 return false;
             };
+            if !answer.lapsed.is_empty() {
+                // Read after the answer, so that it has each gateway that was found before the marks were made.
+                let trusted = context.ownership.hearsay().trusted_holders;
+                answer
+                    .lapsed
+                    .retain(|it| trusted.get(&it.log) == Some(&log));
+            }
             let during = asked_at..self.uptime(context);
             self.clocks.lock().record(log, answer.time, during);
             let mut asked: Vec<_> = asked.iter().filter_map(Weak::upgrade).collect();

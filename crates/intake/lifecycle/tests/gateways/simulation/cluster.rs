@@ -185,6 +185,17 @@ impl Cluster {
         );
     }
 
+    /// Creates an ordered Ingestor for [`SERVICE`] whose endpoint is invalid, and returns its UID.
+    pub(super) fn create_refused_ingestor(&self) -> IngestorUid {
+        let entry = json!({ "name": SERVICE, "ordered": true, "key": "headers['customer']" });
+        let source = json!({ "webhook": { "auth": [{}] } });
+        let spec = json!({ "source": source, "output": { "destinations": [entry] } });
+        let ingestor =
+            json!({ "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "spec": spec });
+        self.create(key("ingestors", SHOP, "refused"), ingestor);
+        self.uid("ingestors", SHOP, "refused").unwrap()
+    }
+
     pub(super) fn set_destinations(&self, ingestor: &str, names: &[&str]) {
         let entries = Vec::from_iter(names.iter().map(|it| json!({ "name": it })));
         let key = key("ingestors", BANK, ingestor);

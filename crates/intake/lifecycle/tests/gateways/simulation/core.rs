@@ -10,14 +10,17 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::cluster::{BANK, Cluster, MOODY, ORDERS, SERVICE};
+use super::{
+    cluster::{BANK, Cluster, MOODY, ORDERS, SERVICE},
+    pod::Pod,
+};
 use base::{
     Epoch, IngestorUid, LogId, QueueId,
     mistakes::{AnyMistake, is_planted},
 };
 use delivery::lanes::Arbiter;
 use journal::port::Log as _;
-use reports::pace::{Ask, Subject};
+use reports::pace::{Ask, Holders, Subject};
 use zen_fabric_lifecycle::ServedJournal;
 
 pub(super) const PASS_EVERY: Duration = Duration::from_millis(100);
@@ -31,6 +34,12 @@ pub(super) struct ReplacedVolumeIsAwaited;
 
 impl AnyMistake for ReplacedVolumeIsAwaited {}
 
+/// Another: it takes a journal's lapsed marks from any gateway.
+#[derive(Debug, PartialEq)]
+pub(super) struct AnyHolderIsTrusted;
+
+impl AnyMistake for AnyHolderIsTrusted {}
+
 #[derive(Default)]
 pub(super) struct Core {
     /// The name of each local journal's gateway.
@@ -39,6 +48,9 @@ pub(super) struct Core {
     idle: Mutex<BTreeSet<LogId>>,
     /// A journal that it doesn't call for now, and whose last marks it goes on with.
     pub(super) neglected: Mutex<Option<LogId>>,
+    /// A gateway whose address it doesn't get for now.
+    pub(super) hidden: Mutex<Option<String>>,
+    holders: Mutex<Holders>,
     /// The journals that it waits for, each from this time on.
     found_at: Mutex<BTreeMap<LogId, Instant>>,
     arbiters: Mutex<BTreeMap<QueueId, Arbiter>>,
@@ -79,9 +91,24 @@ impl Core {
         }
     }
 
+    /// Takes the lists of the gateways that answer.
+    pub(super) fn note_holders(&self, pods: &[Arc<Pod>]) {
+        let mut holders = self.holders.lock();
+        for pod in pods {
+            for (journal, epoch) in pod.leased_journals() {
+                holders.note_served(&journal.name, journal.wal.log(), epoch, pod.local.wal.log());
+            }
+        }
+        for pod in pods {
+            holders.note_running(Some(&pod.name), Some(pod.local.wal.log()));
+        }
+    }
+
     /// Calls each of the journals that answer once.
     pub(super) fn pass(&self, cluster: &Cluster, mut journals: Vec<Arc<ServedJournal>>) {
         let now = Instant::now();
+        let served: BTreeSet<_> = journals.iter().map(|it| it.wal.log()).collect();
+        let trusted = self.holders.lock().trusted();
         let mut found_at = self.found_at.lock();
         journals.retain(|it| *found_at.entry(it.wal.log()).or_insert(now + DISCOVERY) <= now);
         journals.retain(|it| Some(it.wal.log()) != *self.neglected.lock());
@@ -115,8 +142,18 @@ impl Core {
                     epoch: Epoch(1),
                     subject: Subject::Order(queue.clone(), arbiter.bounds(log, &awaited)),
                 };
-                for (_, marks) in journal.handle.paced().pace(vec![ask]).marks {
+                let answer = journal.handle.paced().pace(vec![ask]);
+                for (_, marks) in answer.marks {
                     arbiter.record(log, marks);
+                }
+                for lapsed in answer.lapsed {
+                    let is_trusted =
+                        trusted.get(&lapsed.log) == Some(&log) || is_planted(AnyHolderIsTrusted);
+                    if is_trusted && !served.contains(&lapsed.log) {
+                        for (_, marks) in lapsed.marks {
+                            arbiter.record(lapsed.log, marks);
+                        }
+                    }
                 }
             }
         }

@@ -106,14 +106,14 @@ impl Fleet {
         loop {
             sleep(PASS_EVERY).await;
             let world = self.world();
-            for pod in self.pods().iter().filter(|it| !it.is_silent()) {
+            let (mut pods, hidden) = (self.pods(), world.core.hidden.lock().clone());
+            pods.retain(|it| !it.is_silent() && Some(&it.name) != hidden.as_ref());
+            for pod in &pods {
                 let (log, is_idle) = (pod.local.wal.log(), pod.is_local_journal_idle());
                 world.core.hear_of(&pod.name, log, is_idle);
             }
-            let journals = self
-                .pods()
-                .into_iter()
-                .flat_map(|it| it.journals_for_cores());
+            world.core.note_holders(&pods);
+            let journals = pods.iter().flat_map(|it| it.journals_for_cores());
             world.core.pass(&world.cluster, journals.collect());
         }
     }

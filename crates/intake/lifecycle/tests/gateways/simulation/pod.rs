@@ -112,6 +112,7 @@ struct MemoryPorts {
 struct MountedJournal {
     wal: Weak<Wal>,
     lease: Lease,
+    epoch: u64,
     for_commands: Weak<Arc<ServedJournal>>,
     for_cores: Weak<Arc<ServedJournal>>,
 }
@@ -128,6 +129,7 @@ impl Ports for MemoryPorts {
         self.mounted.lock().push(MountedJournal {
             wal: Arc::downgrade(&journal.wal),
             lease: held.lease.clone(),
+            epoch: held.epoch,
             for_commands: Arc::downgrade(&for_commands),
             for_cores: Arc::downgrade(&for_cores),
         });
@@ -347,6 +349,15 @@ impl Pod {
 
     pub(super) fn journals_for_cores(&self) -> Vec<Arc<ServedJournal>> {
         self.reachable(|it| it.for_cores.upgrade().filter(|_| it.lease.is_valid()))
+    }
+
+    /// Returns the stored journals that it lists for cores, each with its epoch.
+    pub(super) fn leased_journals(&self) -> Vec<(Arc<ServedJournal>, u64)> {
+        let mounted = self.ports.mounted.lock();
+        let leased = mounted.iter().filter(|it| it.lease.is_valid());
+        let listed =
+            |it: &MountedJournal| Some((Arc::unwrap_or_clone(it.for_cores.upgrade()?), it.epoch));
+        leased.filter_map(listed).collect()
     }
 
     fn reachable(

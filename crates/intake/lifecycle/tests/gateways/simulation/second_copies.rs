@@ -4,11 +4,15 @@
 //! |---|---|
 //! | `gate` | which events need a second copy |
 //! | `keepers` | which gateways may take one, and when they say so |
+//! | `lapsed` | the ordered events that pass journals without a lease |
 //! | `order` | its place among ordered events |
+//! | `unknown_queues` | the ordered queues that a journal doesn't have |
 
 mod gate;
 mod keepers;
+mod lapsed;
 mod order;
+mod unknown_queues;
 
 use std::{sync::Arc, time::Duration};
 
@@ -18,7 +22,7 @@ use tokio::time::sleep;
 use super::{
     Verdict,
     cluster::{AUDIT, BANK, MOODY, PAIR, SERVICE, STEADY},
-    core::ReplacedVolumeIsAwaited,
+    core::{AnyHolderIsTrusted, ReplacedVolumeIsAwaited},
     episodes::Episode,
     flags,
     fleet::{Fleet, until},
@@ -70,6 +74,13 @@ enum Scene {
     OutdatedMarks,
     IdleKeeper,
     BrokenConnections,
+    HeldLanes,
+    LongOutages,
+    HiddenReturn,
+    ReturnAndDeath,
+    RecreatedInOutage,
+    RecreatedUnseen,
+    RefusedIngestor,
 }
 
 impl Scene {
@@ -103,6 +114,13 @@ impl Scene {
             Self::BrokenConnections => order::broken_connections(fleet).await,
             Self::OutdatedMarks => order::outdated_marks(fleet).await,
             Self::IdleKeeper => order::idle_keeper(fleet).await,
+            Self::HeldLanes => lapsed::held_lanes(fleet).await,
+            Self::LongOutages => lapsed::long_outages(fleet).await,
+            Self::HiddenReturn => lapsed::hidden_return(fleet).await,
+            Self::ReturnAndDeath => lapsed::return_and_death(fleet).await,
+            Self::RecreatedInOutage => unknown_queues::recreated_in_outage(fleet).await,
+            Self::RecreatedUnseen => unknown_queues::recreated_unseen(fleet).await,
+            Self::RefusedIngestor => unknown_queues::refused_ingestor(fleet).await,
             Self::SkewedClocks => order::skewed_clocks(fleet).await,
         }
     }
@@ -275,6 +293,37 @@ fn a_copy_keeps_its_place_in_the_order() {
         IdleKeeper,
         BrokenConnections,
     ]);
+}
+
+#[test]
+fn an_outage_holds_up_only_the_lanes_of_stored_journals() {
+    assert_rules_hold(&[Scene::HeldLanes, Scene::LongOutages]);
+}
+
+#[test]
+fn a_holder_that_was_replaced_lets_no_event_pass() {
+    assert_rules_hold(&[Scene::HiddenReturn, Scene::ReturnAndDeath]);
+}
+
+#[test]
+#[ignore = "plants mistakes: make test-long"]
+fn scenes_find_the_mistakes_in_lapsed_marks() {
+    use Scene::*;
+    use gateway::mistakes::Mistake::*;
+    use zen_fabric_lifecycle::mistakes::Mistake::*;
+    let cases: &[(Mistakes, Scene, &str)] = &[
+        (&[&LapsedJournalCountsAsEmpty], HeldLanes, "overtaken"),
+        (&[&WriteInDoubtHoldsNoLane], HeldLanes, "after a newer one"),
+        (&[&TakesOverBeforeCoresKnow], HiddenReturn, "overtaken"),
+        (&[&AnyHolderIsTrusted], ReturnAndDeath, "overtaken"),
+    ];
+    assert_all_are_found(cases, play);
+}
+
+#[test]
+fn a_journal_without_a_queue_holds_it_up_only_while_it_may_have_earlier_events() {
+    use Scene::*;
+    assert_rules_hold(&[RecreatedInOutage, RecreatedUnseen, RefusedIngestor]);
 }
 
 #[test]

@@ -114,6 +114,10 @@ impl IngestorTable for Catalog {
     }
 
     fn record_forward_problem(&self, _: &QueueId, _: ForwardProblem) {}
+
+    fn is_refused(&self, _: &QueueId) -> bool {
+        false
+    }
 }
 
 pub(super) struct Gateway {

@@ -62,6 +62,10 @@ impl IngestorTable for Table {
     }
 
     fn record_forward_problem(&self, _: &QueueId, _: ForwardProblem) {}
+
+    fn is_refused(&self, _: &QueueId) -> bool {
+        false
+    }
 }
 
 fn uid(name: &str) -> IngestorUid {

@@ -130,6 +130,11 @@ impl PacedDestination {
             } else {
                 refusing.insert(gateway);
             }
+        } else {
+            // A gateway that takes its journal back waits to be found only by the present owners.
+            for lapsed in &answer.lapsed {
+                self.order.record_lapsed(lapsed, answer.time, now);
+            }
         }
     }
 }

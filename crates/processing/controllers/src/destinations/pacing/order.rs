@@ -17,6 +17,7 @@ use super::{
     gateways::Gateways,
     ordered_queue::OrderedQueue,
     roster::{Entry, Key, Listed, Presence, Roster},
+    silence::Silence,
 };
 use crate::{LOCAL_SUFFIX, conditions::parse_time};
 use api::{
@@ -26,7 +27,7 @@ use api::{
     ingestor::{Forward, Waiting},
 };
 use base::{IngestorUid, LogId, Millis, QueueId, pace::Marks, planted};
-use reports::pace::Subject;
+use reports::pace::{LapsedMarks, Subject};
 
 #[derive(Default)]
 pub(in crate::destinations) struct Order {
@@ -187,6 +188,27 @@ impl Order {
                     });
         }
         has_marks
+    }
+
+    /// Takes the marks that the last holder of an unserved journal has made after `time`. For a queue that they hold
+    /// up, the journal stays silent, so that the status names it, and it can be given up.
+    pub(super) fn record_lapsed(&mut self, lapsed: &LapsedMarks, time: Millis, now: Now) {
+        let key = Key::Journal(lapsed.log);
+        let entry = self.roster.entries.get_mut(&key);
+        let Some(entry) = entry.filter(|it| it.presence != Presence::Served) else {
+            return;
+        };
+        for (id, marks) in &lapsed.marks {
+            let Some(queue) = self.queues.get_mut(id) else {
+                continue;
+            };
+            if marks.by_lane.is_empty() && marks.floor >= time {
+                queue.record(lapsed.log, marks.clone(), now);
+                entry.silence = Silence::begin(now);
+            } else if !queue.given_up.contains(&key) {
+                queue.arbiter.record(lapsed.log, marks.clone());
+            }
+        }
     }
 
     /// Returns the journals that answer.

@@ -33,7 +33,7 @@ const BODY_OF_PIECES: usize = 300_000;
 const EVENTS_PER_KEY: usize = 3;
 
 /// Sends the events of one new key after another, each after the 2xx for the last.
-async fn send_in_order(fleet: &Fleet, index: usize, time: Duration) {
+pub(super) async fn send_in_order(fleet: &Fleet, index: usize, time: Duration) {
     let ends_at = fleet.elapsed() + time;
     while fleet.elapsed() < ends_at {
         let customer = fleet.next_number();

@@ -567,3 +567,49 @@ fn a_former_owner_passes_only_marks_and_until_all_journals_have_a_later_one() {
     }
     assert!(!owner.paced.awaits_successor() && !owner.paced.coordinates_order(now.instant));
 }
+
+impl Owner {
+    /// Lets time pass in which `OWN` gives lapsed marks for `LOST`, with these lanes.
+    fn report_lapsed(&mut self, seconds: u64, lanes: &[u16]) {
+        self.seconds += seconds;
+        let now = self.now();
+        let answer = PaceAnswer {
+            time: now.wall,
+            lapsed: vec![LapsedMarks {
+                log: LOST,
+                marks: vec![(queue(), marks(now.wall, lanes))],
+            }],
+            ..PaceAnswer::default()
+        };
+        self.paced.record(OWN, &answer, now);
+    }
+}
+
+#[test]
+fn lapsed_marks_free_the_other_lanes_and_the_status_names_a_journal_that_holds_some() {
+    for (lanes, is_named) in [(&[][..], false), (&[3], true)] {
+        let mut owner = Owner::after("gw-1", RELEASED, marks(Millis(1_000), &[]));
+        assert!(!owner.flows_after(10));
+        owner.report_lapsed(60, lanes);
+        assert!(owner.flows_after(0));
+        assert_eq!(owner.pass(0).unwrap().of(3).at == Millis(5), is_named);
+        assert_eq!(owner.named().len(), usize::from(is_named));
+        assert!(!owner.flows_after(60));
+        assert_eq!(owner.named(), ["gw-1"]);
+    }
+}
+
+#[test]
+fn lapsed_marks_count_neither_for_a_served_journal_nor_at_a_former_owner() {
+    let mut owner = Owner::after("gw-1", RELEASED, marks(Millis(1_000), &[]));
+    owner.set(LOST, "gw-1", ACCEPTING, JournalLink::Reachable);
+    owner.pass(1);
+    owner.report_lapsed(1, &[]);
+    assert!(!owner.flows_after(0));
+
+    owner.set(LOST, "gw-1", RELEASED, JournalLink::Left);
+    owner.pass(1);
+    owner.paced.note_owner(None);
+    owner.report_lapsed(1, &[]);
+    assert!(!owner.flows_after(0));
+}
