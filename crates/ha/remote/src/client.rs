@@ -25,7 +25,7 @@ use self::{
     listed::{Listed, Selector},
     table::StateTable,
 };
-use super::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec, pb};
+use super::{LOG_METADATA, MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, codec, pb};
 use base::{Epoch, Holder, IngestorUid, LogId, SpecDigest, tasks::Tasks};
 use journal::{
     SpecText, Subscription, SubscriptionError, Tally,
@@ -438,7 +438,15 @@ impl Deliveries for Remote {
     fn pace(&self, request: PaceRequest) -> BoxFuture<'_, Result<PaceAnswer, NotSent>> {
         let mut client = self.shared.client.clone();
         async move {
-            let response = self.call_gateway(client.pace(codec::from_pace_request(request)));
+            // Gateways of 0.7.0 ignore the id, and a broken connection may come back with another journal.
+            if !self.is_connected() {
+                return Err(NotSent::Unreachable("the connection is broken".to_owned()));
+            }
+            let mut request = tonic::Request::new(codec::from_pace_request(request));
+            request
+                .metadata_mut()
+                .insert(LOG_METADATA, self.log().0.into());
+            let response = self.call_gateway(client.pace(request));
             let answer = codec::parse_pace_answer(response.await?);
             answer.map_err(|malformed| NotSent::Unreachable(malformed.to_string()))
         }

@@ -44,6 +44,9 @@ pub const MAX_RESPONSE_BYTES: usize = 2 * 1024 * 1024;
 /// Key of the metadata by which a call names a stored journal.
 const JOURNAL_METADATA: &str = "zen-journal";
 
+/// Key of the metadata by which a call of `Pace` says whose marks it expects: the journal's id, in decimal.
+const LOG_METADATA: &str = "zen-log";
+
 /// Maximum size of a decision spec that a gateway sends, in bytes: above the 1.5 MiB that the API server stores.
 const MAX_SPEC: usize = 1792 * 1024;
 

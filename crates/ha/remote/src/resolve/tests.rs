@@ -310,3 +310,23 @@ async fn core_learns_whose_journal_was_adopted_for_silence_and_who_falls_silent(
     gateway.tasks.token().cancel();
     until(|| contacts.reachability().silent.contains(&address)).await;
 }
+
+#[tokio::test]
+async fn a_journal_gives_no_marks_to_a_core_that_expects_another_at_its_address() {
+    let tasks = Tasks::new();
+    let (only, log) = served(2, "plain", &tasks);
+    let journals = Journals::new(only, log, Arc::new(|| false), &tasks);
+    let channel = Loopback.channel(serve(journals.routes(), &tasks).await);
+    for (expected, refusal) in [(log.0, "the journal has none"), (!log.0, "another journal")] {
+        let mut request = Request::new(crate::pb::PaceRequest {
+            holder: holder().0.to_string(),
+            asks: Vec::new(),
+        });
+        request
+            .metadata_mut()
+            .insert(crate::LOG_METADATA, expected.into());
+        let mut client = crate::pb::journal_client::JournalClient::new(channel.clone());
+        let status = client.pace(request).await.unwrap_err();
+        assert!(status.message().contains(refusal), "{status}");
+    }
+}

@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status, Streaming, service::Routes};
 
 use super::{MAX_WATCHERS, Outbox, Served, limited_service, peer_identity};
 use crate::{
-    JOURNAL_METADATA,
+    JOURNAL_METADATA, LOG_METADATA,
     pb::{
         self,
         append_response::Outcome,
@@ -319,7 +319,14 @@ impl Journal for Journals {
         &self,
         request: Request<pb::PaceRequest>,
     ) -> Result<Response<pb::PaceResponse>, Status> {
-        let Some(stored) = self.named_by(&request)? else {
+        let stored = self.named_by(&request)?;
+        let log = stored.as_ref().map_or(self.local_log, |it| it.log);
+        // This journal's marks would let events overtake those of the expected one. Cores of 0.7.0 name none.
+        let expected = request.metadata().get(LOG_METADATA);
+        if expected.is_some_and(|it| *it != log.0.to_string()) {
+            return Err(Status::unavailable("this gateway has another journal now"));
+        }
+        let Some(stored) = stored else {
             return self.local.pace(request).await;
         };
         let answer = stored.served.pace(request).await;
