@@ -225,7 +225,13 @@ impl process::Running for Running {
             let draining = self.ingress.drain(shutdown_delay, timeout);
             stored::drain(self.stored.as_deref(), shutdown_delay, draining).await;
             self.ingress.final_marks.leave();
-            self.ingress.open_sends.finish(budget.half()).await;
+            let telling = async {
+                // No core waits for an idle journal of a gateway with a store.
+                if self.stored.is_none() || !self.ingress.gateway.is_local_journal_idle() {
+                    self.ingress.final_marks.tell_cores(budget.half()).await;
+                }
+            };
+            tokio::join!(telling, self.ingress.open_sends.finish(budget.half()));
             tokio::time::sleep(LAST_REPORT.min(budget.half())).await;
             // `stop` logs tasks that don't end; they are cut off with the process.
             self.base.tasks.stop(budget.half()).await.ok();

@@ -39,6 +39,7 @@ pub struct FinalMarks {
     clock: Arc<dyn Clock>,
     state: Mutex<State>,
     all_renewed: Notify,
+    all_told: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +51,8 @@ struct State {
     drained_at: Option<Millis>,
     /// Queues that get final marks. The file has them.
     final_queues: BTreeSet<QueueId>,
+    /// Queues that cores have asked for before the drain, and not since.
+    untold: BTreeSet<QueueId>,
     has_left: bool,
 }
 
@@ -72,6 +75,7 @@ impl FinalMarks {
             clock,
             state: Mutex::default(),
             all_renewed: Notify::new(),
+            all_told: Notify::new(),
         });
         let path = journal_dir.join(FILE);
         match fs::read_to_string(&path) {
@@ -127,6 +131,21 @@ impl FinalMarks {
         self.state.lock().has_left
     }
 
+    /// Waits until cores have asked for each ordered queue since [`Self::leave`], as after a restart of theirs. They
+    /// wait without limit for a gateway whose last marks they have missed.
+    pub async fn tell_cores(&self, patience: Duration) {
+        let is_told = self.state.lock().untold.is_empty();
+        if !is_told
+            && tokio::time::timeout(patience, self.all_told.notified())
+                .await
+                .is_err()
+        {
+            warn!(
+                "stops although no core has its last marks; ordered events wait until this gateway returns, or `zen-fabric abandon` gives it up"
+            );
+        }
+    }
+
     /// Makes the marks final from now on. The gateway must have finished its last request.
     pub fn leave(&self) {
         let mut state = self.state.lock();
@@ -138,6 +157,7 @@ impl FinalMarks {
             .chain(&state.unrenewed)
             .cloned()
             .collect();
+        state.untold = state.answered_at.keys().cloned().collect();
         state.has_left = queues.is_empty();
         drop(state);
         if queues.is_empty() {
@@ -176,6 +196,9 @@ impl Paced for WithFinalMarks {
                 state.forget_unasked(now);
             } else if state.unrenewed.remove(queue) && state.unrenewed.is_empty() {
                 self.final_marks.all_renewed.notify_one();
+            }
+            if state.untold.remove(queue) && state.untold.is_empty() {
+                self.final_marks.all_told.notify_one();
             }
             // The floor passes that time only when all events are in their lanes.
             let is_complete = state.drained_at.is_some_and(|at| marks.floor > at);
@@ -222,6 +245,23 @@ mod tests {
     fn is_final(gateway: &Arc<FinalMarks>, floor: i64) -> bool {
         let answer = gateway.wrap(Arc::new(Floor(floor))).pace(Vec::new());
         answer.marks[0].1.floor == Marks::FINAL_FLOOR
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stopping_gateway_stays_until_a_core_has_its_final_marks() {
+        let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::new());
+        let clock = Arc::new(ManualClock::at(Millis(10)));
+        let gateway = FinalMarks::open(dir.path(), clock, &Readiness::new(), &tasks);
+        assert!(!is_final(&gateway, 11) && !gateway.has_left());
+        gateway.leave();
+        let mut telling = std::pin::pin!(gateway.tell_cores(MAX_WAIT));
+        assert!(
+            tokio::time::timeout(MAX_WAIT / 2, &mut telling)
+                .await
+                .is_err()
+        );
+        assert!(is_final(&gateway, 11) && gateway.has_left());
+        assert!(tokio::time::timeout(MAX_WAIT / 4, telling).await.is_ok());
     }
 
     #[tokio::test(start_paused = true)]
