@@ -40,12 +40,11 @@ impl Bed {
 
     /// Gateway 1 has new ports at each start.
     async fn gateway(&self, number: usize) -> Gateway {
-        let name = format!("gateway-{number}");
-        let data = self.installation.data(&name);
+        let data = self.installation.data(&format!("gateway-{number}"));
         let _ = fs::remove_file(data.with_extension("ready.json"));
         let (journal, ring) = [(self.journal_port, self.ring_port), (0, 0)][number];
         let flags = format!(
-            "--pod-name={name} --gateway-port=0 --journal-port={journal} --ring-port={ring} --ring=127.0.0.1:{} --receiver-networks=127.0.0.1/32",
+            "--gateway-port=0 --journal-port={journal} --ring-port={ring} --ring=127.0.0.1:{} --receiver-networks=127.0.0.1/32",
             self.ring_port
         );
         let mut process = self.installation.start_in("gateway", &data, &flags, &[]);

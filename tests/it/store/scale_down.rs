@@ -1,14 +1,21 @@
 //! Tests ordered events that an outage of the store has left on the volumes of gateways that then stop as planned.
 
-use api::Ingestor;
+use std::time::Duration;
+
+use api::{Destination, Ingestor};
 use serde_json::json;
 
 use super::{
-    fleet::Fleet, ring::fleet_with_ring, second_copies::take_the_store_away, service::ORDERED,
+    fleet::Fleet,
+    ring::fleet_with_ring,
+    second_copies::take_the_store_away,
+    service::{NAMESPACE, ORDERED},
 };
+use crate::common::eventually;
 
 /// Three gateways accept ordered events while the store and the service are down. The store returns, the gateways from
-/// `remaining` on stop for good, and the core is replaced before the service returns.
+/// `remaining` on stop, and the core is replaced before the service returns. Ordered events stay on their
+/// volumes, so their key waits until those gateways are brought back.
 async fn scale_down_after_an_outage(prefix: &'static str, remaining: usize) {
     let all = [0, 1, 2];
     let (staying, leaving) = all.split_at(remaining);
@@ -16,7 +23,7 @@ async fn scale_down_after_an_outage(prefix: &'static str, remaining: usize) {
     fleet.service.go_down();
     let mut sent = fleet.send_with_retries(ORDERED, &all, 3).await;
     take_the_store_away(&fleet).await;
-    // The ring decides which two gateways have an event. Of so many, each pair almost surely has one.
+    // Each gateway accepts some of them, and keeps copies of others.
     sent.extend(fleet.send_with_retries(ORDERED, &all, 18).await);
     for gateway in &fleet.gateways {
         gateway.link.mend();
@@ -32,6 +39,18 @@ async fn scale_down_after_an_outage(prefix: &'static str, remaining: usize) {
     fleet.replace_core().await;
     sent.extend(fleet.send_with_retries(ORDERED, staying, 2).await);
     fleet.service.come_back();
+    let destinations = fleet.cluster.api::<Destination>(NAMESPACE);
+    eventually("the status has the lanes that wait", async || {
+        let status = destinations.get("service").await.unwrap().status;
+        let mut awaited = status.iter().flat_map(|it| &it.awaited_journals);
+        awaited.any(|it| it.held_lanes.as_ref().is_some_and(|lanes| lanes != "0"))
+    })
+    .await;
+    // An event that could overtake would be sent by now: the service's backoff is still short.
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(sent.starts_with(&fleet.service.arrivals()));
+
+    fleet.start_gateways(leaving, "").await;
     fleet.service.gets_in_order(&sent).await;
 }
 

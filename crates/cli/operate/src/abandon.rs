@@ -44,7 +44,10 @@ pub struct Args {
 /// Reason why the events of a missing gateway aren't given up.
 #[derive(Debug, thiserror::Error)]
 enum Error {
-    #[error("no gateway {gateway} is missing with events{}", missing_hint(.missing))]
+    #[error(
+        "no gateway {gateway} is missing with events{}. The statuses list a gateway after up to 2 minutes of silence",
+        missing_hint(.missing)
+    )]
     NotMissing {
         gateway: String,
         missing: BTreeSet<String>,
@@ -146,12 +149,19 @@ pub async fn run(
         }))?;
         return Ok(Exit::Success);
     }
+    if by_ingestor.is_empty() {
+        writeln!(
+            streams.out,
+            "gave up gateway {gateway}. No status lists events in it, but those of its last seconds may be lost"
+        )?;
+        return Ok(Exit::Success);
+    }
     let ingestor_count = by_ingestor.len();
     writeln!(
         streams.out,
         "gave up {total_events} accepted events of {ingestor_count} Ingestors that waited in gateway {gateway}"
     )?;
-    if is_upper_bound && total_events > 0 {
+    if is_upper_bound {
         writeln!(
             streams.out,
             "this number and status.lost are only upper bounds: other gateways deliver the events that have a second copy"

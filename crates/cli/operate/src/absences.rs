@@ -29,6 +29,8 @@ pub(crate) struct Absence {
     pub(crate) log: Option<String>,
     pub(crate) since: Timestamp,
     pub(crate) is_replaced: bool,
+    /// `None`: an Ingestor's status doesn't say whether it is in a store.
+    pub(crate) is_stored: Option<bool>,
     pub(crate) consequence: Consequence,
 }
 
@@ -89,6 +91,7 @@ impl Statuses {
                     log: Some(waiting.log.clone()),
                     since: waiting.missing_since.as_ref()?.parse().ok()?,
                     is_replaced: journals.any(|it| it.log == waiting.log && it.replaced),
+                    is_stored: None,
                     consequence: Consequence::HasEvents(waiting.events),
                 })
             })
@@ -113,6 +116,7 @@ pub(crate) fn awaited_by(destination: &Destination) -> impl Iterator<Item = Abse
                 log: journal.log.clone(),
                 since: journal.silent_since.as_ref()?.parse().ok()?,
                 is_replaced: journal.replaced,
+                is_stored: Some(journal.stored),
                 consequence: Consequence::HoldsUpOrder(full_name(destination)),
             })
         })

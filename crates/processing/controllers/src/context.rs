@@ -106,6 +106,9 @@ pub trait Gateway: Send + Sync {
 
     fn role(&self) -> JournalRole;
 
+    /// Returns false from the moment when the connection breaks, as at the end of its process.
+    fn is_connected(&self) -> bool;
+
     /// Returns what it has last reported about an Ingestor.
     fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState>;
 

@@ -125,6 +125,8 @@ impl GatewaySelector {
         let has_handed_over = candidates
             .iter()
             .any(|it| Some(it.log()) == self.chosen_journal && !self.purpose.suits(it.role()));
+        // A message to a gateway that has just exited would count as one that it may have sent.
+        candidates.retain(|it| matches!(self.purpose, Purpose::Append) || it.is_connected());
         candidates.retain(|it| self.purpose.suits(it.role()) && !self.is_avoided(&**it, now));
         if let Some(current) = candidates
             .iter()

@@ -135,6 +135,10 @@ impl Gateway for GatewayJournal {
         (self.role.0)()
     }
 
+    fn is_connected(&self) -> bool {
+        self.states.is_connected()
+    }
+
     fn facts(&self, ingestor: &IngestorUid) -> Option<IngestorState> {
         self.states.facts(ingestor)
     }

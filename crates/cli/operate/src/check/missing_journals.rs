@@ -87,10 +87,13 @@ fn advice(gateway: &str, absences: &[&Absence], now: Option<Timestamp>) -> Optio
     } else {
         ""
     };
-    // An Ingestor's status doesn't say whether there is a store, and a stored journal is named like a gateway without one.
+    // A stored journal is named like a gateway without a store.
+    let is_stored = absences.iter().filter_map(|it| it.is_stored).max();
     let way_back = if absences.iter().all(|it| it.is_replaced) {
         "The gateway has come back with another journal. Restore the old one"
-    } else if is_local {
+    } else if is_stored == Some(true) {
+        "Its events are safe in the store. Let a gateway reach that, and adopt the journal"
+    } else if is_local || is_stored.is_some() {
         "Bring the gateway back with its volume"
     } else {
         "If it is in a store, its events are safe until a gateway adopts it. Otherwise bring the gateway back"
@@ -102,9 +105,7 @@ fn advice(gateway: &str, absences: &[&Absence], now: Option<Timestamp>) -> Optio
     Some(if from <= now.unwrap_or(Timestamp::MIN) {
         format!("{copies}{way_back}, or give its events up (zen-fabric abandon {gateway})")
     } else {
-        format!(
-            "{copies}{way_back}. Kubernetes may do that by itself, so give nothing up before {from}"
-        )
+        format!("{copies}{way_back}. It may come back by itself, so give nothing up before {from}")
     })
 }
 
@@ -122,6 +123,7 @@ mod tests {
             log: None,
             since: at_minute(0),
             is_replaced: false,
+            is_stored: None,
             consequence,
         }
     }

@@ -280,6 +280,12 @@ impl<P: Clone> Outbox<P> {
         }
     }
 
+    /// Returns whether a receiver that needs a gap between two requests may get none yet.
+    #[must_use]
+    pub fn is_in_gap(&self, now: Instant) -> bool {
+        !self.min_gap.is_zero() && self.throttled_until > Some(now)
+    }
+
     fn on_queued_accepted(&mut self, now: Instant, message: Message<P>) {
         self.end_backoff();
         (self.retry_batch_size, self.front_strikes) = (None, 0);

@@ -18,7 +18,10 @@ pub(super) fn describe(journals: &[AwaitedJournal]) -> Option<String> {
     let when = if silent.iter().all(|it| it.replaced) {
         String::new()
     } else {
-        format!(" after {} minutes of silence", ABANDON_AFTER.as_secs() / 60)
+        format!(
+            ", at the earliest after {} minutes of silence",
+            ABANDON_AFTER.as_secs() / 60
+        )
     };
     Some(format!(
         "{which} wait for {}, which may have earlier ones: {}. If the events are lost, `zen-fabric abandon {}` ends the wait{when}. An entry's waitForGateway would end it by itself, at the price of the order",
@@ -34,7 +37,7 @@ fn way_out(journal: &AwaitedJournal) -> String {
     if journal.replaced {
         format!("{pod} has come back with another journal, so restore the old one if you can")
     } else if journal.stored {
-        "they go on when a gateway serves the journal from the store, and `zen-fabric check` says why none does".to_owned()
+        "they go on when a gateway serves the journal from the store, and `zen-fabric check` says why none does. If you have turned the store off, turn it on again, and drain it".to_owned()
     } else if journal.log.is_none() {
         format!("this core can't reach {name}, so check the network and its policies")
     } else {
@@ -64,7 +67,9 @@ mod tests {
         };
         assert!(with(|_| {}).contains("bring gw-4 back with its volume"));
         assert!(with(|_| {}).contains("minReplicas to 5"));
-        assert!(with(|_| {}).contains("abandon gw-4-local` ends the wait after 10 minutes"));
+        assert!(
+            with(|_| {}).contains("abandon gw-4-local` ends the wait, at the earliest after 10")
+        );
         assert!(with(|it| it.stored = true).contains("from the store"));
         assert!(with(|it| it.log = None).contains("can't reach"));
         assert!(!with(|it| it.replaced = true).contains("minutes"));

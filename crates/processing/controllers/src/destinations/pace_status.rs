@@ -158,16 +158,14 @@ impl<'a> Pacing<'a> {
     }
 
     /// Returns the number of journals that have long held ordered events up. `None`: there is none.
-    pub(super) fn silent_count(&self, awaited: &[AwaitedJournal]) -> Option<i64> {
+    pub(super) fn silent_count(awaited: &[AwaitedJournal]) -> Option<i64> {
         let count = awaited.iter().filter(|it| it.holds_events_up()).count();
-        i64::try_from(count)
-            .ok()
-            .filter(|it| *it > 0 && self.has_queues())
+        i64::try_from(count).ok().filter(|it| *it > 0)
     }
 
     /// Returns `Ready=False` if ordered events have long waited for a journal.
-    pub(super) fn waiting(&self, awaited: &[AwaitedJournal]) -> Option<ConditionState> {
-        let message = awaited_message::describe(awaited).filter(|_| self.has_queues())?;
+    pub(super) fn waiting(awaited: &[AwaitedJournal]) -> Option<ConditionState> {
+        let message = awaited_message::describe(awaited)?;
         Some(ConditionState::not_ok(
             DestinationReason::WaitingForGateway,
             message,

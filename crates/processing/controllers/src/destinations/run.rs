@@ -161,7 +161,8 @@ impl DestinationLoop {
         };
         let now = context.clock.instant();
         let mut outbox = Outbox::new(&destination.spec);
-        if state.sent > 0 || state.when_failures.last_notice.is_some() {
+        let has_sent = state.sent > 0 || state.when_failures.last_notice.is_some();
+        if has_sent && state.journal_id.is_some() {
             // The loop before this one may have sent a moment ago.
             outbox.keep_gap_after(now);
         }

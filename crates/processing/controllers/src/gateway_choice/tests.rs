@@ -10,6 +10,7 @@ use reports::{
 
 const LOCAL: LogId = LogId(1);
 const STORED: LogId = LogId(2);
+const EXITED: LogId = LogId(3);
 
 /// A journal that is only chosen, and never called.
 struct Candidate(LogId, JournalRole);
@@ -21,6 +22,10 @@ impl Gateway for Candidate {
 
     fn role(&self) -> JournalRole {
         self.1
+    }
+
+    fn is_connected(&self) -> bool {
+        self.0 != EXITED
     }
 
     fn facts(&self, _: &IngestorUid) -> Option<IngestorState> {
@@ -169,4 +174,13 @@ fn a_source_waits_also_for_the_journal_that_it_has_chosen_itself() {
     let first = choice(&mut source, without_store(&[1]), now);
     assert_eq!(first, Some(LogId(1)));
     assert_eq!(choice(&mut source, without_store(&[2]), now), None);
+}
+
+#[test]
+fn a_quiet_destination_sends_nothing_to_its_gateway_that_has_just_exited() {
+    let both = [EXITED, LOCAL].map(|log| Arc::new(Candidate(log, JournalRole::Only)) as _);
+    let mut destination = selector(Purpose::Send, Some(EXITED));
+    destination.unpin();
+    let chosen = choice(&mut destination, both.into(), SystemClock.instant());
+    assert_eq!(chosen, Some(LOCAL));
 }

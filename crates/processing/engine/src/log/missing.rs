@@ -221,7 +221,7 @@ impl Journals {
             role: journal.role(),
             link: if journal.queues.is_local() {
                 JournalLink::InProcess
-            } else if journal.is_unreachable() || !journal.states.is_connected() {
+            } else if journal.is_unreachable() || !journal.is_connected() {
                 JournalLink::Unreachable
             } else {
                 JournalLink::Reachable

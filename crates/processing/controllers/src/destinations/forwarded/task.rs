@@ -166,7 +166,7 @@ impl ForwardedLoop<'_> {
         );
         let awaited = self.pacing.awaited();
         let faults = GatewayFaults {
-            urgent: self.pacing.waiting(&awaited),
+            urgent: Pacing::waiting(&awaited),
             clock_skew: self.pacing.clock_skew(),
         };
         let now = context.clock.now();
@@ -184,7 +184,7 @@ impl ForwardedLoop<'_> {
         let behind_since = source.and_then(|it| parse_time(it.behind_since.as_deref()?));
         let metrics = &self.shared.metrics;
         metrics.set_behind(&self.name, behind_since);
-        metrics.set_silent_journals(&self.name, self.pacing.silent_count(&awaited));
+        metrics.set_silent_journals(&self.name, Pacing::silent_count(&awaited));
         status.awaited_journals = awaited;
         status
     }

@@ -225,9 +225,7 @@ impl Order {
                 .queues
                 .values()
                 .filter_map(|it| it.silence_of(key, entry, now));
-            let longest = silences
-                .chain((!self.has_queues()).then_some(entry.silence))
-                .max_by_key(|it| it.length(now));
+            let longest = silences.max_by_key(|it| it.length(now));
             let shown = longest.filter(|it| it.is_long(now) || entry.is_replaced);
             let is_given_up = self.is_given_up(key, entry, now);
             // One that has left empty stays while something names it, or the next owner would wait for it.

@@ -29,8 +29,10 @@ impl DestinationLoop {
                 );
             }
         }
-        // A status without a gateway tells the next loop that it needn't wait for one that has left.
-        if !self.gateways.is_pinned() && !self.is_ahead_of_position && !self.awaits_receiver() {
+        // A status without a gateway tells the next loop that it needn't wait: for one that has left, or for a gap.
+        let may_repeat =
+            self.gateways.is_pinned() || self.is_ahead_of_position || self.awaits_receiver();
+        if !may_repeat && !self.outbox.is_in_gap(self.context.clock.instant()) {
             self.state.journal_id = None;
         }
         Box::pin(self.write_final_status(tenure)).await;

@@ -440,6 +440,7 @@ fn a_recreated_ingestor_waits_for_the_journal_that_was_away() {
         Vec::from_iter(owner.status().into_iter().map(|it| it.gateway)),
         ["gw-1"]
     );
+    assert!(owner.named().is_empty(), "no event waits for it");
     let mut next = owner.successor();
     next.ingestor = ingestor;
     assert!(!next.flows_after(1));
