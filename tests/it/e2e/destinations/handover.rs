@@ -231,8 +231,18 @@ async fn a_stopping_gateway_answers_what_all_kinds_have_in_flight() {
 
 #[tokio::test]
 async fn a_moving_destinations_last_status_comes_before_the_next_owners_first() {
+    for _ in 0..5 {
+        if is_planned_handover_clean().await {
+            return;
+        }
+    }
+    panic!("the machine is so busy that one core always declares the other dead");
+}
+
+/// Returns false if the handover wasn't a planned one, since a core has starved.
+async fn is_planned_handover_clean() -> bool {
     let fleet = Fleet::new().await;
-    let (gateway, old_core) = tokio::join!(fleet.gateway(0), fleet.core(0));
+    let (gateway, mut old_core) = tokio::join!(fleet.gateway(0), fleet.core(0));
     let names: Vec<_> = (0..12).map(|number| format!("hook-{number}")).collect();
     futures::future::join_all(names.iter().map(|name| fleet.create(name, "webhook"))).await;
     let (destinations, params) = (fleet.destinations(), WatchParams::default());
@@ -242,7 +252,15 @@ async fn a_moving_destinations_last_status_comes_before_the_next_owners_first() 
     // Some move for balance, and the others when the old core stops.
     let new_core = fleet.core(1).await;
     new_core.line_with("buckets claimed").await;
-    stop(old_core).await;
+    terminate(&old_core);
+    assert!(old_core.ended().await.success());
+    if [&old_core, &new_core]
+        .iter()
+        .any(|it| it.output().contains("declared dead"))
+    {
+        return false;
+    }
+    assert!(!old_core.output().contains("sent again"));
 
     let (mut changes, mut handed_over, mut taken) = (changes.boxed(), Vec::new(), Vec::new());
     while !names.iter().all(|name| taken.contains(name)) {
@@ -260,6 +278,7 @@ async fn a_moving_destinations_last_status_comes_before_the_next_owners_first() 
     }
     let _next = tokio::join!(stop(gateway), fleet.gateway(1));
     fleet.assert_arrivals(&names, 3, 1).await;
+    true
 }
 
 #[tokio::test]

@@ -146,7 +146,7 @@ mod tests {
                 ..absence("gw-0", Consequence::HoldsUpOrder("a/billing".to_owned()))
             };
             for minute in 0..20 {
-                let text = &judge(&[absence.clone()], Some(at_minute(minute)))[0].text;
+                let text = &judge(std::slice::from_ref(&absence), Some(at_minute(minute)))[0].text;
                 assert!(text.contains("the ordered events for a/billing wait for it"));
                 let is_recommended = text.contains("zen-fabric abandon gw-0");
                 assert_eq!(is_recommended, is_replaced || minute >= 15, "{text}");
