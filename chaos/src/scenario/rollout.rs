@@ -227,7 +227,7 @@ impl Rollout {
         }
     }
 
-    /// Rolls the StatefulSet, from its last gateway on, and beside it the Deployment, which starts a core before it
+    /// Rolls the `StatefulSet`, from its last gateway on, and beside it the Deployment, which starts a core before it
     /// stops one. The last core is late, and begins with an answer that lacks gateways which already serve.
     async fn replace_all(&mut self, core_stops: CoreStops) -> Result<()> {
         let mut cores = self.running_cores();
