@@ -36,7 +36,7 @@ impl Paced for AnswersAll {
         answer
     }
 
-    fn lapsed_marks(&self, _: &base::QueueId) -> Option<base::pace::Marks> {
+    fn lapsed_marks(&self, _: &base::QueueId) -> Option<Marks> {
         None
     }
 }
