@@ -18,6 +18,7 @@ use super::{
 };
 use admin::{retire::Retiring as _, token::Token};
 use config::{Config, LoadedConfig};
+use journal::port::Log as _;
 use lifecycle::PreparedStore;
 use ops::{
     kube::client,
@@ -224,7 +225,8 @@ impl process::Running for Running {
             let timeout = config.gateway.drain_timeout;
             let draining = self.ingress.drain(shutdown_delay, timeout);
             stored::drain(self.stored.as_deref(), shutdown_delay, draining).await;
-            self.ingress.final_marks.leave();
+            let has_cores = self.ingress.local.wal.stats().served > 0;
+            self.ingress.final_marks.leave(has_cores);
             let telling = async {
                 // No core waits for an idle journal of a gateway with a store.
                 if self.stored.is_none() || !self.ingress.gateway.is_local_journal_idle() {

@@ -51,7 +51,7 @@ struct State {
     drained_at: Option<Millis>,
     /// Queues that get final marks. The file has them.
     final_queues: BTreeSet<QueueId>,
-    /// Queues that cores have asked for before the drain, and not since.
+    /// Queues that cores have asked for, and whose final marks none has got yet.
     untold: BTreeSet<QueueId>,
     has_left: bool,
 }
@@ -131,7 +131,7 @@ impl FinalMarks {
         self.state.lock().has_left
     }
 
-    /// Waits until cores have asked for each ordered queue since [`Self::leave`], as after a restart of theirs. They
+    /// Waits until cores have the final marks of each ordered queue, as after a restart of theirs. They
     /// wait without limit for a gateway whose last marks they have missed.
     pub async fn tell_cores(&self, patience: Duration) {
         let is_told = self.state.lock().untold.is_empty();
@@ -146,11 +146,14 @@ impl FinalMarks {
         }
     }
 
-    /// Makes the marks final from now on. The gateway must have finished its last request.
-    pub fn leave(&self) {
+    /// Makes the marks final from now on. The gateway must have finished its last request. Only if it `has_cores` does
+    /// a queue for which none asks count as gone.
+    pub fn leave(&self, has_cores: bool) {
         let mut state = self.state.lock();
         state.drained_at = Some(self.clock.now());
-        state.forget_unasked(self.clock.instant());
+        if has_cores {
+            state.forget_unasked(self.clock.instant());
+        }
         let queues: BTreeSet<_> = state
             .answered_at
             .keys()
@@ -197,13 +200,13 @@ impl Paced for WithFinalMarks {
             } else if state.unrenewed.remove(queue) && state.unrenewed.is_empty() {
                 self.final_marks.all_renewed.notify_one();
             }
-            if state.untold.remove(queue) && state.untold.is_empty() {
-                self.final_marks.all_told.notify_one();
-            }
             // The floor passes that time only when all events are in their lanes.
             let is_complete = state.drained_at.is_some_and(|at| marks.floor > at);
             if is_complete && state.final_queues.contains(queue) {
                 marks.floor = Marks::FINAL_FLOOR;
+                if state.untold.remove(queue) && state.untold.is_empty() {
+                    self.final_marks.all_told.notify_one();
+                }
             }
         }
         answer
@@ -251,16 +254,18 @@ mod tests {
     async fn a_stopping_gateway_stays_until_a_core_has_its_final_marks() {
         let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::new());
         let clock = Arc::new(ManualClock::at(Millis(10)));
-        let gateway = FinalMarks::open(dir.path(), clock, &Readiness::new(), &tasks);
+        let gateway = FinalMarks::open(dir.path(), clock.clone(), &Readiness::new(), &tasks);
         assert!(!is_final(&gateway, 11) && !gateway.has_left());
-        gateway.leave();
+        clock.advance(2 * ASKED_WITHIN);
+        gateway.leave(false);
+        assert!(!is_final(&gateway, 11), "some events aren't in lanes yet");
         let mut telling = std::pin::pin!(gateway.tell_cores(MAX_WAIT));
         assert!(
             tokio::time::timeout(MAX_WAIT / 2, &mut telling)
                 .await
                 .is_err()
         );
-        assert!(is_final(&gateway, 11) && gateway.has_left());
+        assert!(is_final(&gateway, i64::MAX - 1) && gateway.has_left());
         assert!(tokio::time::timeout(MAX_WAIT / 4, telling).await.is_ok());
     }
 
@@ -273,12 +278,12 @@ mod tests {
             (gateway, move || readiness.failing_checks().is_empty())
         };
         let (never_asked, _) = start();
-        never_asked.leave();
+        never_asked.leave(true);
         assert!(!is_final(&never_asked, 11), "no file names the queue");
 
         let (gateway, is_ready) = start();
         assert!(is_ready() && !is_final(&gateway, 11));
-        gateway.leave();
+        gateway.leave(true);
         assert!(!is_final(&gateway, 10), "some events aren't in lanes yet");
         assert!(is_final(&gateway, 11));
 
@@ -288,8 +293,8 @@ mod tests {
             sleep(Duration::from_secs(1)).await;
             assert_eq!(is_ready(), has_core_taken_marks);
         }
-        gateway.leave();
-        start().0.leave();
+        gateway.leave(true);
+        start().0.leave(true);
 
         let (_without_cores, is_ready) = start();
         sleep(MAX_WAIT / 2).await;

@@ -134,7 +134,7 @@ pub trait IngestorTable: Send + Sync + fmt::Debug + 'static {
 
     fn entry_policy(&self, queue: &QueueId) -> EntryPolicy;
 
-    /// Returns whether the gateway has seen a queue's Ingestor, and takes no events for it because of its spec.
+    /// Returns whether the gateway has seen a queue's Ingestor, and refuses its present spec.
     fn is_refused(&self, queue: &QueueId) -> bool;
 
     /// `None`: no sender of the Ingestor gets the responses of this Destination.

@@ -248,7 +248,7 @@ impl IngestorTable for StatusTable {
         queue.split_forward_queue().is_some_and(|(ingestor, _)| {
             let state = self.state.read();
             let facts = state.by_ingestor.get(&ingestor);
-            facts.is_some_and(|it| it.refused.is_some() && !it.serving)
+            facts.is_some_and(|it| it.refused.is_some())
         })
     }
 
