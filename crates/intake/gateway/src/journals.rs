@@ -164,10 +164,10 @@ impl JournalHandle {
             });
         }
         Ok(Self {
+            journal,
+            choice,
             paced,
             history,
-            choice,
-            journal,
         })
     }
 
