@@ -152,7 +152,7 @@ pub async fn run(
     if by_ingestor.is_empty() {
         writeln!(
             streams.out,
-            "gave up gateway {gateway}. No status lists events in it, but those of its last seconds may be lost"
+            "gave up gateway {gateway}. No Ingestor counts events as missing with it yet, although some may be: if `zen-fabric check` names it later, run this again"
         )?;
         return Ok(Exit::Success);
     }

@@ -30,8 +30,9 @@ const FILE: &str = "final-marks";
 /// Longest wait for cores at the start. Without any, accepting events matters more than their order.
 const MAX_WAIT: Duration = Duration::from_secs(30);
 
-/// Time without a question after which a queue isn't ordered any more, or has no owner. Cores ask every 200 ms.
-const ASKED_WITHIN: Duration = Duration::from_secs(10);
+/// Time without a question after which a queue isn't ordered any more, or has no owner. Cores ask every 200 ms. It
+/// outlasts the 20 s for which the connection of a core that hangs still counts as open.
+const ASKED_WITHIN: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 pub struct FinalMarks {
@@ -267,6 +268,19 @@ mod tests {
         );
         assert!(is_final(&gateway, i64::MAX - 1) && gateway.has_left());
         assert!(tokio::time::timeout(MAX_WAIT / 4, telling).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_core_that_hangs_does_not_make_its_queues_look_deleted() {
+        for (seconds, is_kept) in [(20, true), (30, false)] {
+            let (dir, tasks) = (tempfile::tempdir().unwrap(), Tasks::new());
+            let clock = Arc::new(ManualClock::at(Millis(10)));
+            let gateway = FinalMarks::open(dir.path(), clock.clone(), &Readiness::new(), &tasks);
+            is_final(&gateway, 11);
+            clock.advance(Duration::from_secs(seconds));
+            gateway.leave(true);
+            assert_eq!(is_final(&gateway, i64::MAX - 1), is_kept);
+        }
     }
 
     #[tokio::test(start_paused = true)]
