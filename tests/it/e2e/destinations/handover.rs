@@ -205,8 +205,9 @@ async fn a_stopping_core_records_what_all_kinds_have_in_flight() {
     fleet.stop_during_requests(core).await;
     for name in &names {
         let status = fleet.until_status(name, |_| true).await;
-        // Without a gateway in the status, the next owner waits for none.
-        assert_eq!((status.sent, status.source.unwrap().log), (1, None));
+        // Without a gateway in the status, the next owner waits for none. Teams needs its gap after a message.
+        let must_wait = status.source.unwrap().log.is_some();
+        assert_eq!((status.sent, must_wait), (1, name == "teams"), "{name}");
     }
     let _next = tokio::join!(stop(gateway), fleet.gateway(1), fleet.core(1));
     fleet.assert_arrivals(&names, 1, 1).await;

@@ -10,7 +10,7 @@ use reports::{
 
 const LOCAL: LogId = LogId(1);
 const STORED: LogId = LogId(2);
-const EXITED: LogId = LogId(3);
+const EXITED: LogId = LogId(99);
 
 /// A journal that is only chosen, and never called.
 struct Candidate(LogId, JournalRole);
