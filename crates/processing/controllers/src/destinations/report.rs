@@ -13,7 +13,7 @@ use tracing::{info, warn};
 
 use super::{
     run::{DestinationLoop, POLL_EVERY, RETRY_AFTER},
-    status::write_delay,
+    status::{SendingState, write_delay},
     tenure::Tenure,
 };
 use crate::{Context, conditions::ConditionState};
@@ -48,19 +48,7 @@ impl DestinationLoop {
         if self.next_status_check > now.instant {
             return Some(self.next_status_check);
         }
-        let mut state = self.state.clone();
-        // `Stands`: the watch of Observations is stalled by an error.
-        if let FeedState::Stands(error) = self.informer.feed.state() {
-            state.behind_since.get_or_insert(now.wall);
-            state.ready = ConditionState::not_ok(
-                DestinationReason::SourceUnavailable,
-                source_error_message(&error),
-            );
-        }
-        if let Some(obstacle) = self.labels.as_ref().and_then(|it| it.obstacle.clone()) {
-            state.behind_since.get_or_insert(now.wall);
-            state.ready = obstacle;
-        }
+        let state = self.state_with_obstacles(now);
         let metrics = &self.shared.metrics;
         // A suspension ends the alert, though the status remembers since when it fails.
         let behind_since = state.behind_since.filter(|_| self.destination.spec.enabled);
@@ -83,6 +71,24 @@ impl DestinationLoop {
         }
         self.pending_write = Some(self.begin_write(status));
         None
+    }
+
+    /// Returns the state, with what keeps the loop from reading Observations as its condition.
+    fn state_with_obstacles(&self, now: Now) -> SendingState {
+        let mut state = self.state.clone();
+        // `Stands`: the watch of Observations is stalled by an error.
+        if let FeedState::Stands(error) = self.informer.feed.state() {
+            state.behind_since.get_or_insert(now.wall);
+            state.ready = ConditionState::not_ok(
+                DestinationReason::SourceUnavailable,
+                source_error_message(&error),
+            );
+        }
+        if let Some(obstacle) = self.labels.as_ref().and_then(|it| it.obstacle.clone()) {
+            state.behind_since.get_or_insert(now.wall);
+            state.ready = obstacle;
+        }
+        state
     }
 
     pub(super) fn on_status_written(&mut self, written: Written) {
@@ -112,9 +118,10 @@ impl DestinationLoop {
     /// This write takes no turn in the core's limit: it can't be made up for later, and routine writes may fill the line
     /// for longer than a stop lasts.
     pub(super) async fn write_final_status(self, tenure: &Tenure) {
+        let now = self.context.now();
         let status = self
-            .state
-            .status(&self.destination, self.context.now().wall);
+            .state_with_obstacles(now)
+            .status(&self.destination, now.wall);
         if self.destination.status.as_ref() == Some(&status) {
             return;
         }
