@@ -16,6 +16,14 @@ pub const RECEIVED_AT: &str = "zen.io/received-at";
 pub const WINDOW_END: &str = "zen.io/window-end";
 /// Annotation on an Observation: the `dedup.untilAbsentFor` with which it was made. Its window's end moves forward while it is reported.
 pub const UNTIL_ABSENT_FOR: &str = "zen.io/until-absent-for";
+/// Annotation on an open Observation: hashes of the Destinations that have chosen it, separated by commas. They hear of its end.
+pub const AUDIENCE: &str = "zen.io/audience";
+/// Annotation on a finding: a hash of its `dedup.scope`, which names what its report has examined.
+pub const SCOPE: &str = "zen.io/scope";
+/// Annotation on a finding: a hash of the mapping that has made it.
+pub const MAPPING: &str = "zen.io/mapping";
+/// Annotation on a finding: the `detectedAt` of the last item from which `dedup.updateOn` has taken its details.
+pub const UPDATED_FROM: &str = "zen.io/updated-from";
 /// Annotation on an Observation: W3C `traceparent` of the request that brought the event.
 pub const TRACEPARENT: &str = "zen.io/traceparent";
 /// Annotation on an Observation: number of Destinations through which its event has come.

@@ -5,11 +5,14 @@
     reason = "every printer column has a type and a description"
 )]
 
+mod lifecycle;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::lifecycle::{Lifecycle, OPEN_SELECTOR, State};
 use super::{
     limits::{
         API_VERSION, APPLIED, EVENT_TYPE, LABEL, RESOURCE_NAME, SAFE_INTEGER, SUBDOMAIN,
@@ -167,6 +170,9 @@ pub struct ObservationSpec {
     /// Whether the condition, such as an alert, has ended. False: it has begun. Absent: the sender doesn't say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<bool>,
+    /// State of a finding, an alert, a proposal or a failing delivery. Absent in plain events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lifecycle: Option<Lifecycle>,
     /// The Kubernetes object or other thing that the event is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource: Option<Resource>,
@@ -231,6 +237,7 @@ impl Default for ObservationSpec {
             event_type: String::new(),
             detected_at: Time(k8s_openapi::jiff::Timestamp::UNIX_EPOCH),
             ended: None,
+            lifecycle: None,
             resource: None,
             details: serde_json::Map::default(),
             count: default_count(),
