@@ -21,6 +21,9 @@
     message: rule memory failed at path /spec/containers/0/
     resource: { apiVersion: v1, kind: Pod, namespace: shop, name: backup-29984100-x2k9p }
   makes: []
+- about: a higher severity only updates the finding
+  body: { <<: *pod, severity: high }
+  makes: []
 - about: a Service of the same name is another object
   body: { <<: *pod, resource: { apiVersion: v1, kind: Service, namespace: shop, name: backup } }
   makes: [{ resource: { kind: Service, name: backup } }]

@@ -13,9 +13,17 @@
     metadata: { <<: *meta, labels: { trivy-operator.resource.kind: ReplicaSet, trivy-operator.resource.name: api-6c7f8d9b54 } }
     report: { vulnerabilities: [{ <<: *found, target: "api:2 (debian 12)" }] }
   makes: []
-- about: a higher severity and a fix are news
+- about: a higher severity and a first fix only update it
   body: { <<: *scan, report: { vulnerabilities: [{ <<: *found, severity: CRITICAL }, { <<: *found, fixedVersion: 1.3.2 }] } }
-  makes: [{ severity: critical }, { details: { fixedVersion: 1.3.2 } }]
+  makes: []
+- about: so do a package update and another repository
+  body: { <<: *scan, report: { artifact: { repository: mirror/api }, vulnerabilities: [{ <<: *found, installedVersion: 1.3.1 }] } }
+  makes: []
+- about: another package and another container are news, and a low severity isn't
+  body:
+    metadata: { <<: *meta, labels: { trivy-operator.resource.kind: ReplicaSet, trivy-operator.resource.name: api-7d4b9c6f5, trivy-operator.container.name: proxy } }
+    report: { vulnerabilities: [*found, { <<: *found, resource: minizip }, { <<: *found, resource: tar, severity: LOW }, { <<: *found, resource: sed, severity: UNKNOWN }] }
+  makes: [{ details: { container: proxy, package: zlib } }, { details: { container: proxy, package: minizip } }]
 - about: a ReplicaSet without a Deployment keeps its name
   body: { <<: *scan, metadata: { <<: *meta, labels: { trivy-operator.resource.kind: ReplicaSet, trivy-operator.resource.name: api-backend } } }
   makes: [{ resource: { kind: ReplicaSet, name: api-backend } }]

@@ -1,5 +1,6 @@
 //! Tests the samples that `zen-fabric init` prints.
 
+use api::IngestorSpec;
 use cluster::samples;
 use serde_json::{Value, json};
 
@@ -23,6 +24,20 @@ async fn init_prints_the_specs_of_the_samples() {
     ] {
         let ingestor = init(arguments).await.pop().unwrap();
         assert_eq!(ingestor["spec"], samples::manifest(sample)["spec"]);
+    }
+}
+
+#[tokio::test]
+async fn expand_prints_what_a_mapping_stands_for() {
+    for (arguments, sample) in [
+        ("trivy -n security -A", "cluster/trivy-reports"),
+        ("kyverno -n security -A", "cluster/policy-reports"),
+    ] {
+        let objects = init(&format!("{arguments} --expand")).await;
+        assert_eq!(objects[0]["rules"], samples::objects(sample)[0]["rules"]);
+        let spec = objects.last().unwrap()["spec"].clone();
+        let spec: IngestorSpec = serde_json::from_value(spec).unwrap();
+        assert_eq!(spec, *samples::ingestor(sample).spec.expanded());
     }
 }
 
@@ -58,8 +73,8 @@ async fn a_watch_and_its_grant_have_the_same_scope() {
 async fn kyverno_may_write_openreports() {
     let objects = init("kyverno -n shop -A --openreports").await;
     assert_eq!(
-        objects[0]["rules"],
-        json!([{ "apiGroups": ["openreports.io"], "resources": ["reports"], "verbs": ["list", "watch"] }])
+        objects[0]["rules"][0],
+        json!({ "apiGroups": ["openreports.io"], "resources": ["reports"], "verbs": ["list", "watch"] })
     );
     let informer = &objects.last().unwrap()["spec"]["source"]["informer"];
     assert_eq!(informer["version"], "v1alpha1");
@@ -87,12 +102,35 @@ async fn slack_gets_alerts_at_once_and_findings_hourly() {
     let falco = init("falco -n shop --name edge --slack --rbac").await;
     let secrets = &falco[0]["rules"][0]["resourceNames"];
     assert_eq!(*secrets, json!(["edge-key", "edge-slack"]));
-    assert_eq!(
-        falco[2]["spec"]["when"],
-        "event.source == 'zen-fabric' || event.source == 'edge' && event.severity != 'info'"
-    );
     assert!(falco[2]["spec"]["every"].is_null());
     assert_eq!(init("trivy --slack").await[2]["spec"]["every"], "1h");
+}
+
+#[tokio::test]
+async fn slack_gets_only_the_announcements_about_its_ingestor() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("observation.json");
+    for signal in ["falco", "trivy"] {
+        let manifest = zen_fabric(&format!("init {signal} --name edge --slack")).await;
+        let manifest = manifest.quiet();
+        for (source, severity, details, is_sent) in [
+            ("edge", "high", json!({}), true),
+            ("edge", "info", json!({}), signal != "falco"),
+            ("other", "high", json!({ "ingestor": "edge" }), false),
+            ("zen-fabric", "info", json!({ "ingestor": "edge" }), true),
+            ("zen-fabric", "high", json!({ "ingestor": "other" }), false),
+            ("zen-fabric", "high", json!({}), true),
+        ] {
+            let observation = json!({
+                "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": { "name": "one" },
+                "spec": { "source": source, "category": "security", "severity": severity, "eventType": "a", "details": details },
+            });
+            std::fs::write(&file, observation.to_string()).unwrap();
+            let arguments = format!("validate - --try {}", file.display());
+            let tried = zen_fabric_with(&arguments, &[], &manifest).await;
+            tried.prints(0, &format!("sends {} of 1", u8::from(is_sent)));
+        }
+    }
 }
 
 #[tokio::test]
@@ -103,6 +141,8 @@ async fn init_tells_senders_from_sources_of_observations() {
         ("trivy -A", "--namespace"),
         ("trivy --openreports", "only for kyverno"),
         ("stripe --openreports", "only for kyverno"),
+        ("falco --expand", "only for trivy and kyverno"),
+        ("stripe --expand", "only for trivy and kyverno"),
         ("stripe --slack", "falco, trivy, kyverno"),
     ] {
         zen_fabric(&format!("init {arguments}"))

@@ -84,6 +84,9 @@ pub struct Args {
     /// For kyverno: watch the Reports of openreports.io, and not the policy reports of wgpolicyk8s.io
     #[arg(long, requires = "subject")]
     openreports: bool,
+    /// For trivy and kyverno: print the whole text of the built-in mapping, which you can change, and upgrades don't
+    #[arg(long, requires = "subject")]
+    expand: bool,
 }
 
 /// Returns the time as the CRD takes it, which is as typed where possible.

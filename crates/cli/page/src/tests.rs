@@ -264,6 +264,18 @@ fn heading_says_what_a_mapping_drops() {
 }
 
 #[test]
+fn a_built_in_mapping_is_shown_in_full() {
+    let spec = json!({ "source": {}, "mapping": "trivy", "dedup": { "strategy": "fingerprint", "untilAbsentFor": "48h" } });
+    let ingestor = api::Ingestor::new("trivy", serde_json::from_value(spec).unwrap());
+    let mapping = Compiled::new(DecisionSpec::of(&ingestor, "")).unwrap();
+    let text = mapping_text(mapping.spec());
+    assert!(text.starts_with("# This is what `mapping: trivy` stands for."));
+    assert!(text.contains("vulnerabilityID") && !text.contains("\nmapping:"));
+    let outcome = dry_run(&text, &mapping, &[], "", &ManualClock::at(NOON));
+    assert!(outcome.is_in_force, "{:?}", outcome.mistakes);
+}
+
+#[test]
 fn mistake_has_its_line() {
     let mapping = mapping();
     let clock = ManualClock::at(NOON);

@@ -67,7 +67,14 @@ pub struct Outcome {
 #[must_use]
 pub fn mapping_text(spec: &DecisionSpec) -> String {
     let yaml = serde_saphyr::to_string(spec).unwrap_or_default();
-    let (mut text, mut in_mapping) = (String::new(), false);
+    // The CRD refuses the expanded fields beside `mapping`.
+    let advice = |name| {
+        format!(
+            "# This is what `mapping: {name}` stands for. To change more than filters, remove that line from your file.\n"
+        )
+    };
+    let mut text = spec.mapping.as_ref().map(advice).unwrap_or_default();
+    let mut in_mapping = false;
     for line in yaml.lines() {
         // Only a top-level key begins with a letter. Nested lines begin with a space or a dash.
         if line.starts_with(|first: char| first.is_ascii_alphabetic()) {

@@ -11,7 +11,7 @@ use decide::{forward::lower_case_advice, media, vocabulary};
 
 use api::{
     Ingestor,
-    ingestor::{ClusterSource, Field, Normalize},
+    ingestor::{ClusterSource, Dedup, Field, Normalize},
 };
 use endpoint::routes::Endpoint;
 
@@ -32,9 +32,12 @@ pub struct Finding {
 /// `endpoint` is `None` if the Ingestor has no webhook.
 #[must_use]
 pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
-    let spec = &ingestor.spec;
+    let spec = ingestor.spec.expanded();
     let normalize = &spec.normalize;
-    let context = LintContext::new(ingestor, endpoint);
+    let context = LintContext {
+        normalize,
+        ..LintContext::new(ingestor, endpoint)
+    };
     let mut findings = Vec::new();
     if let Some(text) = &spec.explode {
         // `explode` splits an event into items, so no Observation is made if it fails.
@@ -66,19 +69,7 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     }
     let entries = 0..spec.output.destinations.len();
     findings.extend(entries.flat_map(|index| find_in_entry(ingestor, endpoint, index)));
-    for (index, text) in spec.dedup.fields.iter().enumerate() {
-        let path = format!("dedup.fields[{index}]");
-        // Here a field of the Observation is written without `event.`.
-        match text.strip_prefix("details.") {
-            Some(detail) if normalize.details.contains_key(detail) => {}
-            Some(detail) => findings.push(Finding {
-                field: path,
-                why: unknown_detail(detail),
-                fatal: false,
-            }),
-            None => findings.extend(context.lint_expression(&path, text, must_succeed)),
-        }
-    }
+    findings.extend(context.lint_dedup(&spec.dedup));
     findings.extend(lint_vocabulary("severity", &normalize.severity, |word| {
         vocabulary::severity(word).is_some()
     }));
@@ -208,6 +199,29 @@ impl<'a> LintContext<'a> {
             })
         };
         lookups.filter_map(finding).collect()
+    }
+
+    fn lint_dedup(&self, dedup: &Dedup) -> Vec<Finding> {
+        let (mut findings, must_succeed) = (Vec::new(), false);
+        for (list, entries) in [("fields", &dedup.fields), ("updateOn", &dedup.update_on)] {
+            for (index, text) in entries.iter().enumerate() {
+                let path = format!("dedup.{list}[{index}]");
+                // Here a field of the Observation is written without `event.`.
+                match text.strip_prefix("details.") {
+                    Some(detail) if self.normalize.details.contains_key(detail) => {}
+                    Some(detail) => findings.push(Finding {
+                        field: path,
+                        why: unknown_detail(detail),
+                        fatal: false,
+                    }),
+                    None => findings.extend(self.lint_expression(&path, text, must_succeed)),
+                }
+            }
+        }
+        if let Some(text) = &dedup.scope {
+            findings.extend(self.lint_expression("dedup.scope", text, must_succeed));
+        }
+        findings
     }
 
     /// Returns why no event has the value that an expression reads with `lookup`. `None`: an event may have it.
@@ -412,8 +426,25 @@ mod tests {
         assert_only(detail, "headers['accept']", MINOR);
         let dedup = json!({ "strategy": "fingerprint", "fields": ["details.image"] });
         assert_only(lint(&[("dedup", dedup)]), "makes no image", MINOR);
+        let dedup = json!({ "updateOn": ["severity", "details.rule", "details.image"] });
+        assert_only(lint(&[("dedup", dedup)]), "makes no image", MINOR);
+        let dedup = json!({ "scope": "headers.Accept" });
+        assert_only(lint(&[("dedup", dedup)]), "headers['accept']", MINOR);
         let explode = lint(&[("explode", json!("size(body.items)"))]);
         assert_only(explode, "never gives a list", FATAL);
+    }
+
+    #[test]
+    fn filters_are_checked_against_a_built_in_mapping() {
+        let lint_filter = |keep_if: &str| {
+            lint(&[
+                ("mapping", json!("trivy")),
+                ("filters", json!([{ "name": "a", "keepIf": keep_if }])),
+            ])
+        };
+        assert_eq!(lint_filter("event.details.package != 'tar'"), []);
+        let unknown = lint_filter("event.details.rule != 'a'");
+        assert_only(unknown, "makes no rule", MINOR);
     }
 
     #[test]

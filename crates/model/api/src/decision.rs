@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use base::{SpecDigest, text::hex_of_first};
 use serde::{Deserialize, Serialize};
 
 use super::ingestor::{Dedup, Field, Filter, Forward, Ingestor, Normalize};
@@ -87,12 +88,18 @@ const NO_OBSERVATIONS: &str = "no normalize";
 /// Value of [`DecisionSpec::dialect`] for newly accepted events: the newest version of the rules by which severities and times are read.
 const DIALECT: u32 = 1;
 
+/// Length of a mapping's hash. It only has to differ from those of the same Ingestor's earlier mappings.
+const MAPPING_HASH_BYTES: usize = 8;
+
 /// Part of an Ingestor's spec that decides how its events become Observations. The result depends only on this part and on the event.
 #[derive(Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct DecisionSpec {
     /// The Ingestor whose events become Observations by these settings.
     pub ingestor: Identity,
+    /// Name of the built-in mapping whose text the other fields have: see [`super::IngestorSpec::mapping`]. It is never looked up, so a waiting event keeps its mapping through an upgrade.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mapping: Option<String>,
     /// CEL expression that splits an event into items: see [`super::IngestorSpec::explode`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explode: Option<String>,
@@ -132,7 +139,7 @@ impl DecisionSpec {
     /// Observations. `namespace_uid` is the UID of the Ingestor's namespace.
     #[must_use]
     pub fn of(ingestor: &Ingestor, namespace_uid: &str) -> Self {
-        let spec = &ingestor.spec;
+        let spec = ingestor.spec.expanded();
         let (normalize, filters) = if spec.normalize.is_none() {
             mapping_that_drops_all()
         } else {
@@ -140,6 +147,7 @@ impl DecisionSpec {
         };
         Self {
             ingestor: Identity::of(ingestor, namespace_uid),
+            mapping: ingestor.spec.mapping.map(|it| it.name().to_owned()),
             explode: spec.explode.clone(),
             normalize,
             filters,
@@ -155,6 +163,22 @@ impl DecisionSpec {
     #[must_use]
     pub fn makes_observations(&self) -> bool {
         !matches!(self.filters.as_slice(), [filter] if filter.name == NO_OBSERVATIONS)
+    }
+
+    /// Returns the hash by which a finding names the mapping that has made it. That of a built-in mapping depends only
+    /// on its name, so that a mend in a new release rewrites no finding.
+    #[must_use]
+    pub fn mapping_hash(&self) -> String {
+        let own = (
+            &self.explode,
+            &self.normalize,
+            &self.dedup.fields,
+            &self.dedup.scope,
+        );
+        // Texts, and maps with texts as keys, can always be written as JSON.
+        let own_text = || serde_json::to_string(&own).unwrap_or_default();
+        let text = self.mapping.clone().unwrap_or_else(own_text);
+        hex_of_first(MAPPING_HASH_BYTES, &SpecDigest::of(&text).0)
     }
 
     /// Returns the decision spec (the part of an Ingestor's spec that says what its events become) as the journal's

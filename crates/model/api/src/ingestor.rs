@@ -14,14 +14,17 @@ mod journal_usage;
 mod journals;
 mod keys;
 mod logs;
+mod mapping;
 mod placement;
 mod recipes;
 mod refused;
 mod register;
 mod repeats;
 mod reply;
+mod source;
 mod subscription;
 mod truncated;
+mod unscanned;
 mod waiting;
 mod webhook;
 
@@ -53,6 +56,7 @@ pub use keys::{
     KeySource, MtlsAuth, PaypalAuth, SnsAuth,
 };
 pub use logs::{LastLine, LoggedLines, Logs};
+pub use mapping::Mapping;
 pub use placement::{Failover, Placement, placement_conditions};
 pub use recipes::{
     HmacAlgorithm, HmacAuth, HmacEncoding, KeyEncoding, PublicKeyAlgorithm, PublicKeyAuth,
@@ -65,8 +69,10 @@ pub use register::{
 };
 pub use repeats::{DroppedRepeats, REPEAT_ID};
 pub use reply::{FALLBACK_BYTES, Fallback, Reply, ReplyResult};
+pub use source::Source;
 pub use subscription::{Subscription, subscription_reasons};
 pub use truncated::{DETAILS_TRUNCATED, Truncated};
+pub use unscanned::Unscanned;
 pub use waiting::{Missing, Waiting, missing};
 pub use webhook::{Handshake, Idempotency, Method, RateLimit, ResponseSpec, Webhook};
 
@@ -79,7 +85,7 @@ use super::{
     Owner, duration,
     limits::{EXPRESSION, FILTERS, SAFE_INTEGER},
     owner::{FENCE, FENCED},
-    schema::{self, rule},
+    schema,
 };
 
 /// Maximum number of gateways that an Ingestor's status lists with the events that wait in their journals.
@@ -93,6 +99,9 @@ const MAX_URL: usize = 2_048;
 
 /// CEL for the number of entries in `output.destinations`.
 const DESTINATION_COUNT: &str = "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0)";
+
+/// CEL that is true if the Ingestor makes Observations.
+const HAS_MAPPING: &str = "(has(self.spec.normalize) || has(self.spec.mapping))";
 
 /// CEL that is true if the Ingestor keeps a history.
 const HAS_HISTORY: &str = "(has(self.spec.output) && has(self.spec.output.keepFor))";
@@ -113,7 +122,7 @@ const IS_AWAITED: &str = "entry.name == self.spec.source.webhook.response.after"
 
 /// CEL for the number of outputs that the journal stores an event's body for.
 fn output_count() -> String {
-    format!("({DESTINATION_COUNT} + (has(self.spec.normalize) ? 1 : 0) + ({HAS_HISTORY} ? 1 : 0))")
+    format!("({DESTINATION_COUNT} + ({HAS_MAPPING} ? 1 : 0) + ({HAS_HISTORY} ? 1 : 0))")
 }
 
 /// A source of events, the rules that make Observations of them, and the Destinations that get them.
@@ -149,7 +158,7 @@ fn output_count() -> String {
     validation = Rule::new(format!("!{HAS_HISTORY} || {HAS_REQUESTS}"))
         .message("only requests to a webhook are kept in the history")
         .field_path(".spec.output.keepFor"),
-    validation = Rule::new("has(self.spec.normalize) || (!has(self.spec.explode) && (!has(self.spec.filters) || self.spec.filters.size() == 0) && (!has(self.spec.dedup) || self.spec.dedup.strategy == 'event'))")
+    validation = Rule::new(format!("{HAS_MAPPING} || (!has(self.spec.explode) && (!has(self.spec.filters) || self.spec.filters.size() == 0) && (!has(self.spec.dedup) || self.spec.dedup.strategy == 'event'))"))
         .message("explode, filters and dedup are for Observations, and need normalize: choose the events to forward with output.destinations[].when")
         .field_path(".spec.normalize"),
     validation = Rule::new(format!("!{HAS_AFTER} || ({DESTINATION_COUNT} > 0 && self.spec.output.destinations.exists(entry, {IS_AWAITED}))"))
@@ -182,6 +191,9 @@ fn output_count() -> String {
     validation = Rule::new(format!("!{HAS_FINDINGS} || !has(self.spec.source.informer) || !has(self.spec.source.informer.onChangeOf)"))
         .message("untilAbsentFor can't stand beside source.informer.onChangeOf, since unchanged objects must renew their findings: remove one of the two")
         .field_path(".spec.dedup.untilAbsentFor"),
+    validation = Rule::new("!has(self.spec.dedup) || !has(self.spec.dedup.scope) || has(self.spec.source.informer)")
+        .message("scope needs an informer, since a webhook doesn't show which reports exist: remove it")
+        .field_path(".spec.dedup.scope"),
     validation = Rule::new(FENCE).message(FENCED).field_path(".status.owner"),
     printcolumn(
         name = "Ready",
@@ -255,17 +267,21 @@ fn output_count() -> String {
     )
 )]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = mapping::rules()))]
 pub struct IngestorSpec {
     /// Whether events are accepted. The endpoint of a disabled Ingestor answers 404; events that were accepted before are still processed.
     #[serde(default = "default_enabled")]
     pub enabled: bool,
     /// Source of the events. Exactly one of its fields is set.
     pub source: Source,
+    /// A built-in mapping for a scanner's reports, which upgrades keep up to date. It supplies `explode`, `normalize`, and `dedup`'s `fields`, `scope` and `updateOn`, and needs `source.informer` and `dedup.untilAbsentFor`. `zen-fabric init NAME --expand` prints it as a text that you can change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mapping: Option<Mapping>,
     /// CEL expression over `body`, `headers` and `query` that splits an event: it gives a list, and each item of the list becomes an Observation. The other expressions can use the item as `item`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub explode: Option<String>,
-    /// Mapping of an event to the fields of its Observation. Absent: events make no Observations, and are only forwarded.
+    /// Mapping of an event to the fields of its Observation. Without it or `mapping`, events make no Observations, and are only forwarded.
     #[serde(
         default = "Normalize::none",
         skip_serializing_if = "Normalize::is_none"
@@ -310,6 +326,7 @@ impl Default for IngestorSpec {
         Self {
             enabled: default_enabled(),
             source: Source::default(),
+            mapping: None,
             explode: None,
             normalize: Normalize::none(),
             filters: Vec::new(),
@@ -324,28 +341,6 @@ impl Default for IngestorSpec {
 
 const fn default_enabled() -> bool {
     true
-}
-
-/// Source of an Ingestor's events. Exactly one field is set.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-#[schemars(extend("x-kubernetes-validations" = [rule(
-    "[has(self.webhook), has(self.informer), has(self.logs), has(self.subscription)].filter(x, x).size() == 1",
-    "exactly one source must be set: webhook, informer, logs, subscription",
-)]))]
-pub struct Source {
-    /// An HTTP endpoint, `/hooks/<namespace>/<path>`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub webhook: Option<Webhook>,
-    /// Objects of the cluster, as they change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub informer: Option<Informer>,
-    /// Log lines of Pods in the Ingestor's namespace.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub logs: Option<Logs>,
-    /// Events of another Ingestor's webhook, which its owner shares through a Destination with `subscribers`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub subscription: Option<Subscription>,
 }
 
 /// State of the Ingestor, as Zen Fabric reports it.
@@ -422,6 +417,9 @@ pub struct IngestorStatus {
     /// Observations whose `details` were too large, and were cut. Absent: there were none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub truncated: Option<Truncated>,
+    /// Open findings whose workload has no report, as during a rescan or after a failed one. Absent: there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unscanned: Option<Unscanned>,
     /// When the last event was accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]

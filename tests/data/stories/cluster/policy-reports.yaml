@@ -13,6 +13,9 @@
 - about: so does the Pod of the next rollout
   body: { <<: *pod, scope: { kind: Pod, name: api-6c7f8d9b54-q7wzt } }
   makes: []
+- about: a higher severity only updates the finding
+  body: { <<: *pod, results: [{ policy: limits, rule: memory, result: fail, severity: high, message: rule memory failed at path /spec/containers/0/ }] }
+  makes: []
 - about: the Deployment fails the generated rule
   body: &owner
     <<: *pod

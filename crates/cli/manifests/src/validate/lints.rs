@@ -58,6 +58,7 @@ pub(super) fn lint<'a>(
     let mut complaints = Vec::new();
     for (Accepted { document, ingestor }, undated_copy) in accepted.iter().zip(&undated) {
         let mut faults = lint_ingestor(ingestor);
+        faults.extend(empty_change_expressions(&document.object));
         let owner = owners.conflict(undated_copy);
         faults.extend(owner.and_then(|owner| path_conflict(ingestor, &owner.name)));
         faults.extend(secret_faults(ingestor, &secret_values));
@@ -125,7 +126,17 @@ fn missing_ttl(ingestor: &Ingestor) -> Option<Complaint> {
     let ttl = ingestor.spec.output.observation.ttl_seconds_after_creation;
     let field = "spec.output.observation.ttlSecondsAfterCreation";
     let why = "is missing: Observations stay until somebody deletes them, and fill etcd";
-    (ttl.is_none() && !ingestor.spec.normalize.is_none()).then(|| warning(field, why))
+    (ttl.is_none() && ingestor.spec.makes_observations()).then(|| warning(field, why))
+}
+
+/// Returns an error for each name in `onChangeOf` without an expression. It is null, so an API server drops it silently.
+fn empty_change_expressions(as_written: &Json) -> impl Iterator<Item = Complaint> {
+    let names = as_written.pointer("/spec/source/informer/onChangeOf");
+    let names = names.and_then(Json::as_object).into_iter().flatten();
+    names.filter(|(_, text)| text.is_null()).map(|(name, _)| {
+        let why = "has no expression, so nothing is compared: write one, such as body.spec.replicas, or remove the name";
+        error(format!("spec.source.informer.onChangeOf.{name}"), why)
+    })
 }
 
 /// Returns the fault in an Ingestor's source for which an API server would refuse to list the objects.
@@ -246,7 +257,8 @@ fn reads_only_named_fields(expression: &str) -> bool {
 
 /// Returns the fields of an Ingestor's Observations that are the same for every event.
 fn constant_fields(ingestor: &Ingestor) -> Value {
-    let normalize = &ingestor.spec.normalize;
+    let spec = ingestor.spec.expanded();
+    let normalize = &spec.normalize;
     let source = match &normalize.source {
         Some(field) => field.value.as_deref(),
         None => ingestor.metadata.name.as_deref(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::ingestor::Informer;
+use api::ingestor::{Dedup, Informer};
 pub(super) use ops::kube::accounts::{
     DEFAULT_NAME as CORE_ACCOUNT, DEFAULT_NAMESPACE as SYSTEM_NAMESPACE,
 };
@@ -40,6 +40,20 @@ fn referenced<'a>(value: &'a Value, reference: &str) -> Vec<&'a str> {
         .collect()
 }
 
+/// Returns the rights that a watch needs. With a scope, cores also ask whether a finding's workload still exists.
+pub(super) fn source_rules(informer: &Informer, dedup: &Dedup) -> Value {
+    let mut rules = vec![
+        json!({ "apiGroups": [informer.group], "resources": [informer.resource], "verbs": ["list", "watch"] }),
+    ];
+    if dedup.scope.is_some() {
+        rules.extend([
+            json!({ "apiGroups": ["apps"], "resources": ["deployments", "statefulsets", "daemonsets"], "verbs": ["get"] }),
+            json!({ "apiGroups": ["batch"], "resources": ["cronjobs"], "verbs": ["get"] }),
+        ]);
+    }
+    rules.into()
+}
+
 impl Choices<'_> {
     /// Puts the permission first, so that gateways have it when they see the other objects.
     pub(super) fn with_grant(&self, objects: Vec<Value>) -> Vec<Value> {
@@ -74,19 +88,18 @@ impl Choices<'_> {
         grant.into_iter().chain(objects).collect()
     }
 
-    /// Returns the objects that let the Ingestor watch a resource in its own namespace, or in all.
-    pub(super) fn watch_grant(&self, informer: &Informer, all_namespaces: bool) -> Vec<Value> {
-        let rules = json!([{ "apiGroups": [informer.group], "resources": [informer.resource], "verbs": ["list", "watch"] }]);
+    /// Returns the objects that give the Ingestor's source these rights in its own namespace, or in all.
+    pub(super) fn watch_grant(&self, rules: &Value, all_namespaces: bool) -> Vec<Value> {
         let Some(namespace) = self.namespace.filter(|_| all_namespaces) else {
             let metadata = json!(self.metadata(&format!("zen-source-{}", self.name)));
             let subject = service_account(self.namespace, "zen-source");
-            return bound_role("Role", &metadata, &rules, &subject).into();
+            return bound_role("Role", &metadata, rules, &subject).into();
         };
         // Rights in all namespaces belong to an account that only cores may use.
         let account = format!("zen-source.{namespace}");
         let name = format!("{account}.{}", self.name);
         let source = service_account(Some(SYSTEM_NAMESPACE), &account);
-        let watching = bound_role("ClusterRole", &json!({ "name": name }), &rules, &source);
+        let watching = bound_role("ClusterRole", &json!({ "name": name }), rules, &source);
         let impersonating = bound_role(
             "Role",
             &json!({ "name": name, "namespace": SYSTEM_NAMESPACE }),

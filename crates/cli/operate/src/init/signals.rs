@@ -11,11 +11,11 @@ use serde_json::{Value, json};
 
 use super::{
     Args, Choices, KEEP_FOR, Manifest, Step,
-    grant::{CORE_ACCOUNT, SYSTEM_NAMESPACE},
+    grant::{CORE_ACCOUNT, SYSTEM_NAMESPACE, source_rules},
     numbered, print_manifest,
 };
 use crate::senders::{NamedSender, SenderParser};
-use api::Ingestor;
+use api::{Ingestor, ingestor::Mapping};
 use command::{Exit, Failure, Streams};
 
 #[derive(Debug)]
@@ -26,6 +26,8 @@ pub(super) struct Signal {
     example: &'static str,
     /// The `sample` of the catalogue's sender for the same tool.
     sender_sample: Option<&'static str>,
+    /// The example's `mapping`. Its line stands right above `dedup:`.
+    mapping: Option<Mapping>,
 }
 
 pub(super) static SIGNALS: [Signal; 5] = [
@@ -34,30 +36,35 @@ pub(super) static SIGNALS: [Signal; 5] = [
         title: "Alerts of Falco",
         example: include_str!("../../../../../examples/falco.yaml"),
         sender_sample: Some("falco.yaml"),
+        mapping: None,
     },
     Signal {
         name: "trivy",
         title: "Vulnerabilities in the reports of the Trivy operator",
         example: include_str!("../../../../../examples/cluster/trivy-reports.yaml"),
         sender_sample: Some("trivy-operator.yaml"),
+        mapping: Some(Mapping::Trivy),
     },
     Signal {
         name: "kyverno",
         title: "Failures in the PolicyReports of Kyverno",
         example: include_str!("../../../../../examples/cluster/policy-reports.yaml"),
         sender_sample: Some("policy-reporter.yaml"),
+        mapping: Some(Mapping::Kyverno),
     },
     Signal {
         name: "kubernetes-warnings",
         title: "Warnings of Kubernetes",
         example: include_str!("../../../../../examples/cluster/warnings.yaml"),
         sender_sample: None,
+        mapping: None,
     },
     Signal {
         name: "deployments",
         title: "What changes in Deployments",
         example: include_str!("../../../../../examples/cluster/deployment-changes.yaml"),
         sender_sample: None,
+        mapping: None,
     },
 ];
 
@@ -147,6 +154,11 @@ pub(super) fn check_flags(args: &Args, subject: Option<Subject>) -> Result<(), F
     if args.openreports && !signal.is_some_and(Signal::watches_policy_reports) {
         return Err(Failure::usage("--openreports is only for kyverno"));
     }
+    if args.expand && signal.is_none_or(|it| it.mapping.is_none()) {
+        return Err(Failure::usage(
+            "--expand is only for trivy and kyverno, which have a built-in mapping",
+        ));
+    }
     if signal.is_none() && (args.slack || args.all_namespaces) {
         let names = SIGNALS.each_ref().map(|it| it.name).join(", ");
         return Err(Failure::usage(format!(
@@ -180,7 +192,10 @@ impl Signal {
         let ingestor: Ingestor = serde_json::from_value(object.clone())?;
         let informer = ingestor.spec.source.informer.as_ref();
         let mut objects = match informer {
-            Some(informer) => choices.watch_grant(informer, args.all_namespaces),
+            Some(informer) => {
+                let rules = source_rules(informer, &ingestor.spec.expanded().dedup);
+                choices.watch_grant(&rules, args.all_namespaces)
+            }
             None if args.all_namespaces => {
                 return Err(Failure::usage(format!(
                     "{signal} sends the alerts of all namespaces anyway: remove --all-namespaces"
@@ -219,6 +234,9 @@ impl Signal {
                 INFORMER_LINE,
                 &[INFORMER_LINE, ALL_NAMESPACES_LINE].concat(),
             );
+        }
+        if let Some(mapping) = self.mapping.filter(|_| args.expand) {
+            spec = expanded(&spec, mapping);
         }
         Ok(format!("{head}spec:\n{spec}"))
     }
@@ -275,17 +293,33 @@ impl Signal {
     }
 }
 
-/// Returns a Destination for the Ingestor's Observations and for our own announcements.
+/// Puts a mapping's text in place of its line. The text ends within `dedup`, which the spec's own entries continue.
+fn expanded(spec: &str, mapping: Mapping) -> String {
+    let mut text = String::new();
+    for line in spec.split_inclusive('\n') {
+        if line.starts_with("  mapping:") {
+            let lines = mapping.text().split_inclusive('\n');
+            text.extend(lines.flat_map(|line| ["  ", line]));
+        } else if line != "  dedup:\n" {
+            text.push_str(line);
+        }
+    }
+    text
+}
+
+/// Returns a Destination for the Ingestor's Observations, and for our own announcements about it.
 fn slack_destination(choices: &Choices<'_>, ingestor: &Ingestor) -> Value {
     let name = choices.name;
     let slack = json!({ "secretRef": { "name": format!("{name}-slack") } });
+    // An announcement that names no Ingestor goes to every channel, and not to none.
+    let is_own = format!(
+        "event.source == 'zen-fabric' && event.?details.?ingestor.orValue('{name}') == '{name}'"
+    );
     let when = if ingestor.spec.source.webhook.is_some() {
         // Falco's reports about itself are `info`. So are ends of remediations, which `minSeverity` would also drop.
-        format!(
-            "event.source == 'zen-fabric' || event.source == '{name}' && event.severity != 'info'"
-        )
+        format!("event.source == '{name}' && event.severity != 'info' || {is_own}")
     } else {
-        format!("event.source in ['{name}', 'zen-fabric']")
+        format!("event.source == '{name}' || {is_own}")
     };
     let is_scanner = ingestor.spec.dedup.until_absent_for.is_some();
     let spec = if is_scanner {

@@ -152,7 +152,7 @@ impl Endpoint {
             accepted: accepted_status(webhook.response.status, quirks)?,
             after: awaited_destination(&webhook.response)?,
             reply: webhook.reply.as_ref().map(checked_reply).transpose()?,
-            reads_body: !ingestor.spec.normalize.is_none()
+            reads_body: ingestor.spec.makes_observations()
                 || ingestor
                     .spec
                     .output

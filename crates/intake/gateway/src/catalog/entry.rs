@@ -368,7 +368,7 @@ impl Entry {
     }
 
     fn is_spec_coming(&self) -> bool {
-        let wants_output = !self.ingestor.spec.normalize.is_none()
+        let wants_output = self.ingestor.spec.makes_observations()
             || !self.queue_specs.entries(&self.ingestor).is_empty();
         self.pending_spec.is_some() || (self.spec_refusal.is_none() && wants_output)
     }

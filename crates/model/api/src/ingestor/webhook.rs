@@ -139,7 +139,7 @@ impl IngestorSpec {
     #[must_use]
     pub fn lowered_body_limit(&self) -> Option<u32> {
         let outputs = self.output.destinations.len()
-            + usize::from(!self.normalize.is_none())
+            + usize::from(self.makes_observations())
             + usize::from(self.output.keep_for.is_some());
         let limit = BODY_BYTES_OF_ALL_OUTPUTS.checked_div(u32::try_from(outputs).ok()?)?;
         (limit < self.source.webhook.as_ref()?.max_body_bytes).then_some(limit)

@@ -33,7 +33,7 @@ pub(super) fn degraded_condition(inputs: &StatusInputs<'_>) -> Option<ConditionS
 /// Returns `Ready=False` if the endpoint is closed because its events would go nowhere.
 pub(super) fn no_output_condition(inputs: &StatusInputs<'_>) -> Option<ConditionState> {
     let spec = &inputs.ingestor.spec;
-    let has_other_output = !spec.normalize.is_none() || !spec.output.destinations.is_empty();
+    let has_other_output = spec.makes_observations() || !spec.output.destinations.is_empty();
     let problem = reported(inputs)?.problem?;
     (problem.reason == OFF && !has_other_output).then(|| {
         let message = format!("events would go nowhere, since {}", problem.message);
