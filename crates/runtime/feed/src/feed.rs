@@ -315,8 +315,12 @@ impl Feed {
                 self.page_limit = (self.page_limit / PAGE_SHRINK_FACTOR).max(1);
                 self.step = Step::ListOrWatch;
             }
+            // One object always fits, so the server has ignored `limit`. Selectors are no way out: `Look` has none.
             Failure::TooLong => {
-                let message = format!("one of them has more than {MAX_PAGE_BYTES} bytes");
+                let message = format!(
+                    "the server sends no pages, and its list exceeds {} MiB. Have a tool send the objects to a webhook, as docs/findings.md shows for Kyverno's reports-server",
+                    MAX_PAGE_BYTES / 1024 / 1024
+                );
                 self.stall(now, SourceError::Refused(message));
             }
             Failure::Refused(message) => self.stall(now, SourceError::Refused(message)),
@@ -381,7 +385,7 @@ impl Feed {
     }
 
     fn buffer_object(&mut self, object: Object) {
-        self.buffer.bytes += object.body.len();
+        self.buffer.bytes += object.bytes();
         self.buffer.objects.push(object);
     }
 

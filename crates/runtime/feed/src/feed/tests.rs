@@ -17,6 +17,7 @@ pub(crate) fn object(uid: &str, version: Version) -> Object {
         version,
         body: Bytes::from(format!("{uid}/{version}")),
         gone: false,
+        managers: Box::default(),
     }
 }
 
@@ -239,7 +240,23 @@ fn oversized_page_is_retried_smaller() {
     let FeedState::Stands(SourceError::Refused(why)) = bench.feed.state() else {
         panic!("{:?}", bench.feed)
     };
-    assert!(why.contains("more than 16777216 bytes"), "{why}");
+    assert!(why.contains("sends no pages"), "{why}");
+}
+
+/// Such a server also answers the request for its version with all objects.
+#[test]
+fn a_server_without_pages_is_named_before_the_first_page() {
+    for initial in [Initial::Emit, Initial::Skip] {
+        let mut bench = Bench::new(initial, Progress::default());
+        while let Some(request) = bench.next_request() {
+            assert_eq!(request, ApiRequest::Look);
+            bench.fail(Failure::TooLong);
+        }
+        let FeedState::Stands(SourceError::Refused(why)) = bench.feed.state() else {
+            panic!("{:?}", bench.feed)
+        };
+        assert!(why.contains("no pages, and its list exceeds 16 MiB"));
+    }
 }
 
 #[test]
