@@ -1,5 +1,7 @@
 //! Tests remediations (approved changes of objects) in `zen-fabric dev`, as a new user sees them.
 
+mod life_cycle;
+
 use api::{RemediationRule, ZenAgentRemediation, remediation::Phase};
 use cluster::samples;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -47,6 +49,7 @@ async fn change_is_approved_and_undone() {
     assert_eq!(door(&dev).await, "green");
     let again = approve("--yes", "").await;
     again.complains(1, "while it is Succeeded");
+    again.complains(1, "use --undo");
 
     let undone = dev
         .run("approve paint-it-green -n demo --undo -o json", "yes\n")

@@ -9,14 +9,15 @@ use std::{
 use cluster::User;
 use futures::future::join_all;
 use http::{Method, Request, Response};
-use kube::{Client, client::Body};
+use k8s_openapi::api::core::v1::ConfigMap;
+use kube::{Api, Client, client::Body};
 use serde_json::{Value, json};
 
 use super::{
     rules::{green_doors, ingestor, observation, observe, rule},
-    world::{Core, REMEDIATIONS, Team, World},
+    world::{Core, REMEDIATIONS, Team, World, config_map},
 };
-use crate::common::{assert_contains, eventually, found};
+use crate::common::{api::ApiExt as _, assert_contains, eventually, found};
 
 const RULE: &str = "zen.watcher.io/v1/remediationrules/paint";
 
@@ -30,6 +31,7 @@ async fn rules_outlast_incidents() {
         Box::pin(vanished_pods_take_no_place(&world)),
         Box::pin(an_automatic_rule_gives_up_what_waited_or_floods(&world)),
         Box::pin(a_proposal_ends_with_its_alert(&world)),
+        Box::pin(a_proposal_follows_its_target_while_an_alert_fires(&world)),
         Box::pin(a_rule_knows_that_it_lacks_a_permission(&world)),
         Box::pin(a_listed_renewal_triggers_nothing(&world)),
         Box::pin(a_denial_needs_no_announcement(&world)),
@@ -219,6 +221,39 @@ async fn a_proposal_ends_with_its_alert(world: &World) {
     );
     let withdrawal = team.until_observation("remediation_withdrawn").await;
     assert_eq!(withdrawal["spec"]["severity"], "info");
+    let proposal = team.until_observation("remediation_proposed").await;
+    assert_eq!(proposal["spec"]["lifecycle"]["state"], "Withdrawn");
+}
+
+async fn a_proposal_follows_its_target_while_an_alert_fires(world: &World) {
+    let (team, core, source) = start(world, "followed", &rule("Required")).await;
+    let transition = async |name: &str, id: &str, ended: bool| {
+        let mut alert = observation(&source, "colors");
+        alert["metadata"]["name"] = name.into();
+        alert["spec"]["ended"] = ended.into();
+        alert["metadata"]["labels"]["zen.io/alert-id"] = id.into();
+        team.create(&alert).await;
+    };
+    team.create(&config_map()).await;
+    transition("first", "a", false).await;
+    transition("second", "b", false).await;
+    until_count(&team, "passedOver", 1).await;
+    let name = remediations(&team).await[0]["metadata"]["name"].take();
+    let name = name.as_str().unwrap();
+    team.until_reason(name, "ApprovalRequired").await;
+
+    // A new core reviews the proposals at once, and not after 30 seconds.
+    drop(core);
+    transition("first-ends", "a", true).await;
+    let maps = Api::<ConfigMap>::namespaced(team.client.clone(), &team.name);
+    maps.delete_named("colors").await;
+    let core = world.core(&team);
+    team.until_reason(name, "TargetMissing").await;
+    drop(core);
+    let replacement = team.create(&config_map()).await;
+    let _core = world.core(&team);
+    let status = team.until_reason(name, "TargetMayBeNewer").await;
+    assert_eq!(status["targetUid"], replacement["metadata"]["uid"]);
 }
 
 async fn a_rule_knows_that_it_lacks_a_permission(world: &World) {

@@ -51,9 +51,10 @@ pub struct Args {
 enum Error {
     #[error("{0:?} is no remediation: write NAMESPACE/NAME, or NAME with --namespace")]
     Name(String),
-    #[error("{name} can't be approved, denied or undone while it is {phase}{why}")]
+    #[error("{name} can't be {verb} while it is {phase}{why}")]
     Phase {
         name: String,
+        verb: &'static str,
         phase: &'static str,
         why: String,
     },
@@ -150,10 +151,24 @@ fn plan_to_decide(
         _ if status.phase.is_none() && condition.is_empty() => Err(Error::NoPlan(name)),
         _ => {
             let phase = status.phase.map_or("not planned", Phase::as_str);
+            let verb = match decision {
+                Decision::Approve => "approved",
+                Decision::Deny => "denied",
+                Decision::Undo => "undone",
+            };
+            let can_undo = matches!(status.phase, Some(Phase::Succeeded | Phase::Failed))
+                && remediation.spec.action.patch.is_some()
+                && status.changed_at.is_some();
+            let advice = if can_undo {
+                ". To restore the former values, use --undo"
+            } else {
+                ""
+            };
             Err(Error::Phase {
                 name,
+                verb,
                 phase,
-                why: condition,
+                why: format!("{condition}{advice}"),
             })
         }
     }
@@ -224,6 +239,11 @@ fn print_plan(
     if decision == Decision::Undo {
         let note = "This restores the former values, except where somebody has changed them since.";
         writeln!(streams.out, "{note}")?;
+    }
+    if decision == Decision::Approve {
+        for warning in remedy::announcement::warnings(&status) {
+            writeln!(streams.out, "Warning: {warning}")?;
+        }
     }
     Ok(())
 }

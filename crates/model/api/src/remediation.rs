@@ -262,7 +262,7 @@ base::with_names! {
         Running,
         /// The change is made and verified.
         Succeeded,
-        /// The change can't be made, or hasn't helped.
+        /// The change can't be made, hasn't helped, or was reverted.
         Failed,
         /// A user has denied the remediation.
         Denied,
@@ -296,7 +296,7 @@ pub struct RemediationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = PLAN))]
     pub plan: Option<String>,
-    /// UID of the object. If the object is deleted and created again, the new one isn't changed.
+    /// UID of the object. If the object is deleted and created again, the new one isn't changed without a new plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = POD_UID))]
     pub target_uid: Option<String>,
@@ -304,6 +304,10 @@ pub struct RemediationStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = CHANGES))]
     pub changes: Vec<FieldChange>,
+    /// Names Flux or Argo CD if it manages the object, and so may revert the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 512))]
+    pub warning: Option<String>,
     /// User who has approved the change. Absent: a rule has approved it in advance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = USER))]

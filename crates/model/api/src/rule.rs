@@ -305,7 +305,7 @@ pub struct RemediationRuleStatus {
     /// Position in the stream of Observations up to which the rule has processed them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Followed>,
-    /// The rule has processed all Observations that were created up to this time, and ignores their updates.
+    /// The rule has processed all Observations that were created or reopened up to this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub handled_until: Option<String>,

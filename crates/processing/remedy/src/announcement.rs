@@ -1,8 +1,17 @@
 //! Tells people why a remediation exists, who has decided on it, and what they can do next.
 
-use api::{RemediationStatus, ZenAgentRemediation, remediation::Phase};
+use api::{
+    RemediationStatus, ZenAgentRemediation,
+    observation::State,
+    remediation::{Decision, Phase},
+};
 use delivery::formats::{TITLE_DETAILS, one_line};
 use serde_json::{Map, Value};
+
+use crate::cause::{TARGET_MAY_BE_NEWER, TARGET_MISSING, is_withdrawn};
+
+/// Least TTL of an announcement that names a person, in seconds: a year, and a month for its audit.
+const DECISION_TTL_SECONDS: u32 = 400 * 24 * 3_600;
 
 /// Longest part of an alert's summary that is quoted, in characters. That is two lines of a terminal or a chat.
 const MAX_SUMMARY_CHARS: usize = 200;
@@ -40,20 +49,96 @@ pub fn details(
         let approval = spec.approval.as_ref()?;
         (status.phase == Some(phase)).then(|| approval.by.clone())
     };
+    let may_be_reverted = matches!(status.phase, Some(Phase::Proposed | Phase::Succeeded));
     let details = [
         ("approvedBy", status.approved_by.clone()),
         ("cause", cause(remediation)),
-        ("change", status.change.clone()),
+        ("change", whole_change(remediation, status)),
         ("command", next_command(remediation, status)),
         ("deniedBy", decided_by(Phase::Denied)),
         ("rule", spec.rule.as_ref().map(|rule| rule.name.clone())),
         ("summary", summary),
         ("undoneBy", decided_by(Phase::Undone)),
+        (
+            "warning",
+            status.warning.clone().filter(|_| may_be_reverted),
+        ),
     ];
     details
         .into_iter()
         .filter_map(|(name, text)| Some((name.to_owned(), Value::String(text?))))
         .collect()
+}
+
+/// Returns what an approver should know: that the target is missing or in doubt, or that a tool may revert the change.
+pub fn warnings(status: &RemediationStatus) -> impl Iterator<Item = &str> {
+    let conditions = status.conditions.iter();
+    let doubts =
+        conditions.filter(|it| matches!(&*it.reason, TARGET_MAY_BE_NEWER | TARGET_MISSING));
+    // The message goes on to name the command that the approver is running.
+    let doubts = doubts.filter_map(|it| it.message.split(": zen-fabric approve ").next());
+    doubts.chain(status.warning.as_deref())
+}
+
+/// Returns each value of a patch on a line of its own, as redacted as the status has it, or else the action's name.
+fn whole_change(remediation: &ZenAgentRemediation, status: &RemediationStatus) -> Option<String> {
+    if remediation.spec.action.patch.is_none() || status.changes.is_empty() {
+        return status.change.clone();
+    }
+    let lines: Vec<_> = status.changes.iter().map(ToString::to_string).collect();
+    Some(lines.join("\n"))
+}
+
+/// Returns the TTL in seconds of an announcement with these `details`, which is `usual` unless they name a person.
+/// `None`: it stays for good, as its alert does.
+#[must_use]
+pub fn ttl_seconds(
+    remediation: &ZenAgentRemediation,
+    details: &Map<String, Value>,
+    usual: u32,
+) -> Option<u32> {
+    let people = ["approvedBy", "deniedBy", "undoneBy"];
+    let event = &remediation.spec.event;
+    if !people.iter().any(|it| details.contains_key(*it)) {
+        return Some(usual);
+    }
+    if event.is_empty() {
+        return Some(DECISION_TTL_SECONDS);
+    }
+    let alert_ttl = u32::try_from(event.get("ttlSecondsAfterCreation")?.as_u64()?).ok()?;
+    Some(alert_ttl.max(DECISION_TTL_SECONDS))
+}
+
+/// Returns how an open announcement, which is a proposal or says that the remediation is blocked, ends when the stored
+/// status becomes `new`, and who has ended it. `None`: it stays open.
+#[must_use]
+pub fn end<'a>(
+    remediation: &'a ZenAgentRemediation,
+    new: &'a RemediationStatus,
+) -> Option<(State, Option<&'a str>)> {
+    let old = remediation.status.as_ref();
+    let is_observed = old.is_some_and(|it| it.observed_generation == new.observed_generation);
+    let approval = remediation.spec.approval.as_ref().filter(|_| !is_observed);
+    let decided = (State::Decided, approval.map(|it| &*it.by));
+    let is_undo = approval.is_some_and(|it| it.decision == Decision::Undo);
+    let old_phase = old.and_then(|it| it.phase);
+    let has_reason = |reason: &str| new.conditions.iter().any(|it| it.reason == reason);
+    match new.phase? {
+        Phase::Proposed => None,
+        // An undo that was blocked has proved impossible.
+        phase if Some(phase) == old_phase => is_undo.then_some(decided),
+        _ if is_withdrawn(new) => Some((State::Withdrawn, None)),
+        Phase::Expired => Some((State::Expired, None)),
+        Phase::Running | Phase::Denied | Phase::Undone => Some(decided),
+        Phase::Succeeded | Phase::Failed if old_phase == Some(Phase::Running) => {
+            Some((State::Decided, new.approved_by.as_deref()))
+        }
+        Phase::Succeeded | Phase::Failed if approval.is_some() => Some(decided),
+        // A timeout has its phase as the reason.
+        Phase::Failed if has_reason(Phase::Failed.as_str()) => Some((State::Expired, None)),
+        // The change is needless or impossible.
+        Phase::Succeeded | Phase::Failed => Some((State::Withdrawn, None)),
+    }
 }
 
 /// Returns the command that approves or undoes the remediation, if either is possible.
@@ -98,6 +183,75 @@ mod tests {
         assert_eq!(cause_of(""), "miner");
         let expected = format!("miner: {}", "ä".repeat(200));
         assert_eq!(cause_of(&"ä".repeat(300)), expected);
+    }
+
+    #[test]
+    fn a_proposal_has_every_value_and_the_warning() {
+        let changes = json!([{ "path": "/a", "before": "1" }, { "path": "/b", "after": "…" }]);
+        let status = json!({ "phase": "Proposed", "changes": changes, "warning": "Flux" });
+        let details = details(
+            &remediation(""),
+            &serde_json::from_value(status).unwrap(),
+            None,
+        );
+        assert_eq!(details["change"], "/a: 1 → none\n/b: none → …");
+        assert_eq!(details["warning"], "Flux");
+    }
+
+    #[test]
+    fn a_decision_outlasts_its_alert() {
+        const DAY: u32 = 24 * 3_600;
+        let days = |event: Value, detail: &str| {
+            let mut one = remediation("");
+            one.spec.event = serde_json::from_value(event).unwrap();
+            let details = Map::from_iter([(detail.to_owned(), "al".into())]);
+            ttl_seconds(&one, &details, 7 * DAY).map(|it| it / DAY)
+        };
+        let kept_for = |days: u32| json!({ "ttlSecondsAfterCreation": days * DAY });
+        assert_eq!(days(kept_for(500), "summary"), Some(7));
+        for person in ["approvedBy", "deniedBy", "undoneBy"] {
+            assert_eq!(days(json!({}), person), Some(400));
+            assert_eq!(days(kept_for(30), person), Some(400));
+            assert_eq!(days(kept_for(500), person), Some(500));
+            assert_eq!(days(json!({ "eventType": "miner" }), person), None);
+        }
+    }
+
+    #[test]
+    fn a_proposal_ends_by_what_became_of_it() {
+        let status = |phase: &str, reason: &str, generation: i64| -> RemediationStatus {
+            let ready = json!({ "type": "Ready", "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+            let status =
+                json!({ "phase": phase, "observedGeneration": generation, "conditions": [ready] });
+            serde_json::from_value(status).unwrap()
+        };
+        // The generation 2 brings the decision of bo.
+        for (old, (phase, reason, generation), expected) in [
+            ("Proposed", ("Proposed", "PlanChanged", 2), ""),
+            ("Proposed", ("Running", "Running", 2), "Decided bo"),
+            ("Proposed", ("Running", "Running", 1), "Decided"),
+            ("Proposed", ("Denied", "Denied", 2), "Decided bo"),
+            ("Proposed", ("Failed", "Refused", 2), "Decided bo"),
+            ("Proposed", ("Expired", "AlertEnded", 2), "Withdrawn"),
+            ("Proposed", ("Succeeded", "NothingToDo", 1), "Withdrawn"),
+            ("Proposed", ("Expired", "Expired", 1), "Expired"),
+            ("Proposed", ("Failed", "Failed", 1), "Expired"),
+            ("Running", ("Running", "Verifying", 1), ""),
+            ("Running", ("Succeeded", "AsExpected", 1), "Decided"),
+            ("Succeeded", ("Succeeded", "Forbidden", 1), ""),
+            ("Succeeded", ("Succeeded", "CannotUndo", 2), "Decided bo"),
+        ] {
+            let mut one = remediation("");
+            one.status = Some(status(old, "", 1));
+            let new = status(phase, reason, generation);
+            let (state, by) = end(&one, &new).unzip();
+            let (state, by) = (state.map_or("", State::as_str), by.flatten().unwrap_or(""));
+            assert_eq!(
+                format!("{state} {by}").trim(),
+                expected,
+                "{old} {phase} {reason}"
+            );
+        }
     }
 
     #[test]

@@ -75,7 +75,7 @@ pub fn redact(changes: &[FieldChange]) -> Vec<FieldChange> {
 }
 
 /// Returns whether a value was redacted, in whole or in part. The placeholder makes it invalid JSON.
-fn is_redacted(text: Option<&String>) -> bool {
+pub(crate) fn is_redacted(text: Option<&String>) -> bool {
     text.is_some_and(|text| serde_json::from_str::<Value>(text).is_err())
 }
 

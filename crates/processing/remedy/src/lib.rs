@@ -11,9 +11,11 @@
 
 pub mod announcement;
 pub mod cause;
+pub mod gitops;
 pub mod hidden;
 pub mod jobs;
 pub mod plan;
+pub mod reopenings;
 pub mod rules;
 pub mod steps;
 pub mod verify;

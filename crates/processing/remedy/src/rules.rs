@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, time::Duration};
 use api::{
     Observation, ObservationSpec, RemediationRule, RemediationRuleSpec, RemediationRuleStatus,
     ZenAgentRemediation, ZenAgentRemediationSpec,
-    annotations::{ALERT_ID_LABEL, INGESTOR_UID, RECEIVED_AT},
+    annotations::{ALERT_ID_LABEL, INGESTOR_UID, RECEIVED_AT, REOPENED_AT},
     names,
     remediation::{MadeBy, Phase, Target},
     rule::Mode,
@@ -282,7 +282,7 @@ pub fn note_cause(remediation: &mut ZenAgentRemediation, observation: &Observati
     };
     let (from, to) = (&observation.metadata, &mut remediation.metadata);
     to.labels = only(&from.labels, &[ALERT_ID_LABEL]);
-    to.annotations = only(&from.annotations, &[INGESTOR_UID, RECEIVED_AT]);
+    to.annotations = only(&from.annotations, &[INGESTOR_UID, RECEIVED_AT, REOPENED_AT]);
 }
 
 /// Returns the reference by which a remediation names the rule, and its generation, that created it.

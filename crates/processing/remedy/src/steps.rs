@@ -10,6 +10,8 @@ use api::{
 };
 use base::Millis;
 
+use crate::gitops;
+
 /// How long a remediation waits for somebody to approve or deny it.
 pub const EXPIRES_AFTER: Duration = Duration::from_hours(24);
 
@@ -30,6 +32,8 @@ pub enum Step {
     /// Change the target, unless that is done already.
     ApplyChange,
     Verify,
+    /// Check that Flux or Argo CD hasn't reverted the patch, and do so again after this pause.
+    WatchForRevert(Duration),
     Undo,
     /// End the remediation without a change of the target, with this phase as the result, such as `Denied`.
     End(Phase),
@@ -98,6 +102,9 @@ pub fn next_step(remediation: &ZenAgentRemediation, now: Millis) -> Step {
         }
         (Some(Phase::Running), _) => Step::Verify,
         (Some(Phase::Succeeded | Phase::Failed), Some(Decision::Undo)) => Step::Undo,
+        (Some(Phase::Succeeded), _) if let Some(pause) = gitops::watch_pause(remediation, now) => {
+            Step::WatchForRevert(pause)
+        }
         (Some(_), _) => step_after(status.ended_at.as_ref(), RETENTION, Step::Remove),
     }
 }
@@ -261,6 +268,23 @@ mod tests {
         assert_eq!(step(&stuck, None), Step::End(Phase::Failed));
         let ended = json!({ "phase": "Succeeded", "endedAt": "2025-12-25T00:00:00Z" });
         assert_eq!(step(&ended, None), Step::Remove);
+    }
+
+    #[test]
+    fn only_a_succeeded_patch_is_watched_for_a_revert() {
+        let next = |phase: &str, decision| {
+            let at = "2025-12-31T23:59:00Z";
+            let status =
+                json!({ "phase": phase, "changedAt": at, "endedAt": at, "warning": "Flux" });
+            let mut one = remediation(status, decision);
+            one.spec.action.patch = Some("a: b".to_owned());
+            next_step(&one, NOW)
+        };
+        let watches = Step::WatchForRevert(Duration::from_mins(1));
+        assert_eq!(next("Succeeded", None), watches);
+        assert_eq!(next("Succeeded", Some("Undo")), Step::Undo);
+        assert!(matches!(next("Failed", None), Step::Wait(_)));
+        assert!(matches!(next("Undone", None), Step::Wait(_)));
     }
 
     #[test]

@@ -118,6 +118,7 @@ pub(super) fn details(object: &Value) -> Value {
         "row": row,
         "changes": object.pointer("/status/changes"),
         "message": object.pointer("/status/conditions/0/message"),
+        "warning": object.pointer("/status/warning"),
         "approvedBy": object.pointer("/status/approvedBy"),
         "endedAt": object.pointer("/status/endedAt"),
         "canUndo": can_undo,

@@ -99,10 +99,11 @@ const drawDecision = (name, decision, ...flags) =>
   );
 
 /** @param {OpenRemediation} remediation */
-const drawOpen = ({ row, changes, message, approvedBy, endedAt, canUndo }) => {
+const drawOpen = ({ row, changes, message, warning, approvedBy, endedAt, canUndo }) => {
   const about = facts([
     ['Phase', drawPhase(row.phase)],
     ['Status', message],
+    ['Warning', warning],
     ['Target', `${row.resource}, ${describeKind(row)}`],
     ['Rule', row.rule],
     ['Cause', [row.eventType, row.summary].filter(Boolean).join(': ')],

@@ -7,11 +7,12 @@ use std::{
 };
 
 use kube::ResourceExt as _;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::{debug, warn};
 
 use super::{
-    cause::{LaterAlerts, ended_alerts},
+    cause::{LaterAlerts, standings},
     remediator,
     target::{StepError, retry_delay},
 };
@@ -27,7 +28,7 @@ use ops::{
 };
 use remedy::{
     Refusal,
-    cause::Cause,
+    cause::{Cause, Standings},
     steps::{Step, end_message, next_step, waiting_reason},
 };
 use resources::{
@@ -59,10 +60,13 @@ pub(super) struct NamespaceRemediations {
     blocked_until: BTreeMap<String, (Option<String>, Millis)>,
     causes_asked_at: Millis,
     later_alerts: LaterAlerts,
+    /// UIDs of the remediations that were announced as blocked. Each further attempt would list Observations.
+    told_blocked: Mutex<BTreeSet<String>>,
 }
 
 pub(super) struct StepRunner<'a> {
     pub(super) later_alerts: &'a LaterAlerts,
+    pub(super) told_blocked: &'a Mutex<BTreeSet<String>>,
     pub(super) context: &'a Context,
     pub(super) remediator: &'a Remediator,
     pub(super) namespace: &'a str,
@@ -99,6 +103,7 @@ impl NamespaceRemediations {
             blocked_until: BTreeMap::new(),
             causes_asked_at: Millis(0),
             later_alerts: LaterAlerts::default(),
+            told_blocked: Mutex::default(),
         }
     }
 
@@ -126,6 +131,14 @@ impl NamespaceRemediations {
         let names: Vec<String> = self.remediations.keys().cloned().collect();
         self.blocked_until
             .retain(|name, _| self.remediations.contains_key(name));
+        let uids = || {
+            self.remediations
+                .values()
+                .filter_map(|it| it.metadata.uid.as_ref())
+        };
+        self.told_blocked
+            .get_mut()
+            .retain(|told| uids().any(|uid| uid == told));
         let mut wait = IDLE_RESYNC;
         for name in names {
             match self.advance(&name).await {
@@ -135,7 +148,7 @@ impl NamespaceRemediations {
                 Err(relist_after) => return relist_after,
             }
         }
-        wait.min(self.withdraw_proposals().await)
+        wait.min(self.review_proposals().await)
     }
 
     fn runner<'a>(&'a self, remediation: &'a ZenAgentRemediation) -> StepRunner<'a> {
@@ -147,11 +160,12 @@ impl NamespaceRemediations {
             remediation,
             siblings: &self.remediations,
             later_alerts: &self.later_alerts,
+            told_blocked: &self.told_blocked,
         }
     }
 
-    /// Ends the proposals whose cause no longer holds, if it is time to ask. Returns when that is next.
-    async fn withdraw_proposals(&mut self) -> Duration {
+    /// Asks for each proposal of a rule whether its cause still holds, if it is time to. Returns when that is next.
+    async fn review_proposals(&mut self) -> Duration {
         let is_proposed = |it: &&ZenAgentRemediation| {
             it.spec.rule.is_some()
                 && it
@@ -175,16 +189,23 @@ impl NamespaceRemediations {
             .iter()
             .filter_map(|it| Cause::of_remediation(it)?.alert_id)
             .collect();
-        let ended = ended_alerts(&self.context.client, &self.namespace, &ids).await;
-        let ended = ended.unwrap_or_else(|failure| {
-            warn!(namespace = %self.namespace, %failure, "the ends of alerts can't be read, so their proposals stay open");
-            BTreeSet::new()
+        let known = standings(&self.context.client, &self.namespace, &ids).await;
+        let known = known.inspect_err(|failure| {
+            warn!(namespace = %self.namespace, %failure, "the states of alerts and findings can't be read, so their proposals stay open");
         });
+        let nothing = Standings::default();
         for proposal in proposals {
+            let can_end = Cause::of_remediation(proposal).is_some_and(|it| it.alert_id.is_some());
+            if known.is_err() && can_end {
+                continue;
+            }
+            // A write wakes this loop, which then lists again.
             let runner = self.runner(proposal);
-            // Any other error shows when somebody approves it. The write wakes this loop, which then lists again.
-            if let Err(withdrawn @ StepError::Withdrawn(_)) = runner.require_cause(&ended).await {
-                runner.handle_error(withdrawn).await;
+            if let Err(error) = runner
+                .review_proposal(known.as_ref().unwrap_or(&nothing))
+                .await
+            {
+                runner.handle_error(error).await;
             }
         }
         self.causes_asked_at = now;
@@ -264,6 +285,7 @@ impl StepRunner<'_> {
             Step::CheckAutoApproval => self.consult_rule().await,
             Step::ApplyChange => self.apply_change().await,
             Step::Verify => self.verify().await,
+            Step::WatchForRevert(pause) => self.watch_for_revert(pause).await,
             Step::Undo => match self.undo().await {
                 // An undo that fails leaves the change in place, and the remediation in its phase.
                 Err(StepError::Permanent(refusal)) => {

@@ -1,21 +1,38 @@
 //! Notifies people about remediations, by Observations that Destinations send.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
 use tracing::{debug, warn};
 
 use super::{namespace::StepRunner, target::StepError};
-use crate::notification::{self, NotCreated};
-use api::{RemediationStatus, remediation::Phase};
+use crate::{
+    conditions::to_timestamp,
+    notification::{self, NotCreated},
+};
+use api::{
+    RemediationStatus,
+    annotations::INGESTOR_UID,
+    observation::{Lifecycle, State},
+    remediation::Phase,
+};
+use base::IngestorUid;
 use ops::kube::failure::admission_text;
-use remedy::{Refusal, announcement, cause::is_withdrawn, steps::AWAITING_RULE};
+use remedy::{
+    Refusal, announcement,
+    cause::{TARGET_MISSING, is_withdrawn},
+    steps::AWAITING_RULE,
+};
 
 const NOTIFICATION_WAITS: &str = "NotificationWaits";
+
+const PROPOSED: &str = "remediation_proposed";
+const BLOCKED: &str = "remediation_blocked";
 
 /// Returns event type and severity of the Observation that announces a phase; `None` if it isn't announced.
 const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static str)> {
     match phase {
-        Phase::Proposed => Some(("remediation_proposed", "high")),
+        Phase::Proposed => Some((PROPOSED, "high")),
         Phase::Succeeded => Some(("remediation_succeeded", "info")),
         Phase::Failed => Some(("remediation_failed", "high")),
         Phase::Expired => Some(("remediation_expired", "high")),
@@ -41,11 +58,34 @@ fn summary(status: &RemediationStatus) -> Option<String> {
 }
 
 impl StepRunner<'_> {
+    /// Tells people what changes when the stored status becomes `new`.
+    pub(super) async fn notify(&self, new: &mut RemediationStatus) -> Result<(), StepError> {
+        self.announce_phase(new).await?;
+        let Some((state, by)) = announcement::end(self.remediation, new) else {
+            return Ok(());
+        };
+        self.end_announcement(state, by).await
+    }
+
+    /// Ends the Observation of the proposal, or the one that calls the remediation blocked.
+    async fn end_announcement(&self, state: State, by: Option<&str>) -> Result<(), StepError> {
+        let id = self.remediation.uid().unwrap_or_default();
+        match notification::end(self.context, self.namespace, &id, state, by).await {
+            Ok(()) => Ok(()),
+            Err(NotCreated::Failed(failure)) => Err(StepError::Transient(failure)),
+            // A missing right must not keep a denial or an undo from being carried out.
+            Err(NotCreated::Waits(why)) => {
+                warn!(remediation = %self.full_name(), %why, "the end of a proposal isn't announced");
+                Ok(())
+            }
+        }
+    }
+
     /// Creates an Observation that notifies people if the phase of `new` differs from the stored one, or if a proposal
     /// newly needs a person's approval. Nobody is notified while the rule may still approve the remediation by itself.
     ///
     /// A denial, a withdrawal or an undo never waits for room for its Observation. The message of `new` then says that it is missing.
-    pub(super) async fn notify(&self, new: &mut RemediationStatus) -> Result<(), StepError> {
+    async fn announce_phase(&self, new: &mut RemediationStatus) -> Result<(), StepError> {
         let old = self.stored_status();
         let is_new_proposal = new.plan != old.plan || ready_reason(&old) == AWAITING_RULE;
         let is_proposed = new.phase == Some(Phase::Proposed);
@@ -57,7 +97,12 @@ impl StepRunner<'_> {
         else {
             return Ok(());
         };
-        let id = format!("{event}/{}", new.plan.as_deref().unwrap_or_default());
+        let plan = new.plan.as_deref().unwrap_or_default();
+        // A plan can come back after another one, and its first Observation has then ended.
+        let id = match old.proposed_at.filter(|_| new.plan != old.plan) {
+            Some(replaced_at) => format!("{event}/{plan}/{replaced_at}"),
+            None => format!("{event}/{plan}"),
+        };
         let details = announcement::details(self.remediation, new, summary(new));
         let created = self.announce((event, severity), &id, details).await;
         let must_complete =
@@ -79,8 +124,11 @@ impl StepRunner<'_> {
 
     /// Tells people that the remediation can't go on by itself. All tries have one name, so one Observation comes of them.
     pub(super) async fn announce_blocked(&self, refusal: &Refusal) {
-        const EVENT: &str = "remediation_blocked";
-        if refusal.reason == NOTIFICATION_WAITS {
+        let uid = self.remediation.uid().unwrap_or_default();
+        // Nobody has to do anything about a missing target.
+        if matches!(refusal.reason, NOTIFICATION_WAITS | TARGET_MISSING)
+            || self.told_blocked.lock().contains(&uid)
+        {
             return;
         }
         let (name, reason) = (self.remediation.name_any(), refusal.reason);
@@ -90,12 +138,11 @@ impl StepRunner<'_> {
             announcement::details(self.remediation, &self.stored_status(), Some(summary));
         let command = format!("kubectl -n {} describe zarem {name}", self.namespace);
         details.insert("command".to_owned(), command.into());
-        if self
-            .announce((EVENT, "high"), EVENT, details)
-            .await
-            .is_err()
-        {
-            debug!(remediation = %self.full_name(), "{EVENT} isn't announced yet");
+        let created = self.announce((BLOCKED, "high"), BLOCKED, details).await;
+        if created.is_ok() {
+            self.told_blocked.lock().insert(uid);
+        } else {
+            debug!(remediation = %self.full_name(), "{BLOCKED} isn't announced yet");
         }
     }
 
@@ -103,21 +150,46 @@ impl StepRunner<'_> {
         &self,
         (event, severity): (&str, &str),
         id: &str,
-        details: Map<String, Value>,
+        mut details: Map<String, Value>,
     ) -> Result<(), NotCreated> {
+        details.extend(
+            self.ingestor_name()
+                .map(|name| ("ingestor".to_owned(), name)),
+        );
+        let ttl = announcement::ttl_seconds(self.remediation, &details, notification::TTL_SECONDS);
+        let lifecycle = matches!(event, PROPOSED | BLOCKED).then(|| {
+            let now = Time(to_timestamp(self.context.clock.now()));
+            Lifecycle::open(self.remediation.uid().unwrap_or_default(), now)
+        });
         let (meta, target) = (&self.remediation.metadata, &self.remediation.spec.target);
-        let spec = json!({
-            "source": "zen-fabric", "category": "operations", "severity": severity, "eventType": event,
+        let mut spec = json!({
+            "source": notification::SOURCE, "category": "operations", "severity": severity, "eventType": event,
             "detectedAt": self.now_as_text(),
             "resource": {
                 "apiVersion": target.api_version, "kind": target.kind, "name": target.name,
                 "namespace": target.namespace.as_deref().unwrap_or(self.namespace),
             },
             "details": details,
-            "ttlSecondsAfterCreation": notification::TTL_SECONDS,
+            "lifecycle": lifecycle, "ttlSecondsAfterCreation": ttl,
         });
+        if let Some(fields) = spec.as_object_mut() {
+            fields.retain(|_, value| !value.is_null());
+        }
         notification::create(self.context, meta, id, &spec)
             .await
             .map(drop)
+    }
+
+    /// Returns the name of the Ingestor whose Observation has caused the remediation. If that Ingestor was recreated,
+    /// the event's source stands in, which is usually the same.
+    fn ingestor_name(&self) -> Option<Value> {
+        let uid = self.remediation.annotations().get(INGESTOR_UID);
+        let ingestor = uid.and_then(|uid| {
+            self.context
+                .ingestors
+                .get(&IngestorUid(uid.as_str().into()))
+        });
+        let name = ingestor.map(|it| it.name_any().into());
+        name.or_else(|| self.remediation.spec.event.get("source").cloned())
     }
 }

@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use ::feed::{Object, Scope, WatchPosition};
+use ::feed::{Object, Scope, WatchEvent, WatchPosition};
 use kube::ResourceExt as _;
 use tokio::sync::Notify;
 use tracing::{debug, warn};
@@ -35,7 +35,7 @@ use base::{IngestorUid, Millis};
 use decide::names;
 use informer::{Informer, InformerEvent};
 use ops::kube::{call, failure::Failure};
-use remedy::{Refusal, rules::Rule, steps::parse_time};
+use remedy::{Refusal, cause, reopenings::Reopenings, rules::Rule, steps::parse_time};
 use resources::{objects::ObjectReader, status::Target};
 
 /// How often to check whether the status of a `RemediationRule` has to be written.
@@ -84,6 +84,7 @@ struct RuleLoop {
     /// Creation time of the newest Observation that was processed, or a later time from `watch_clock`.
     created_watermark: Millis,
     watch_clock: WatchClock,
+    reopenings: Reopenings,
     metrics: Option<RuleMetrics>,
     /// Notified when a remediation of the namespace changes.
     wake: Arc<Notify>,
@@ -149,6 +150,7 @@ pub(super) async fn run(
         informer: new_informer(&context, &stored),
         created_watermark: Millis(0),
         watch_clock: WatchClock::default(),
+        reopenings: Reopenings::default(),
         status,
         wake,
         remediations: None,
@@ -218,10 +220,16 @@ fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
 }
 
 impl RuleLoop {
-    /// Passes an event to the informer, applies the rule to the new Observations, and then commits their position.
+    /// Passes an event to the informer, applies the rule to new and reopened Observations, and commits their position.
     async fn on_informer_event(&mut self, event: InformerEvent) {
         let is_from_watch = matches!(event, InformerEvent::Change(_));
-        let event = observations::ignore_updates(event);
+        let event = if let InformerEvent::Change(WatchEvent::Modified(object)) = &event
+            && !self.is_reopening(object)
+        {
+            InformerEvent::Change(WatchEvent::Bookmark(object.version))
+        } else {
+            event
+        };
         let is_bookmark = observations::is_bookmark(&event);
         let jitter = rand::random();
         self.informer.take(event, self.context.now(), jitter);
@@ -247,6 +255,12 @@ impl RuleLoop {
         }
     }
 
+    /// Returns whether a changed Observation is a finding that has reopened. A rule ignores all other changes.
+    fn is_reopening(&self, object: &Object) -> bool {
+        let observation = serde_json::from_slice::<Observation>(&object.body);
+        observation.is_ok_and(|it| self.reopenings.is_new(&it, self.handled_until()))
+    }
+
     fn handled_until(&self) -> Millis {
         parse_time(self.status.handled_until.as_ref()).unwrap_or_default()
     }
@@ -266,13 +280,17 @@ impl RuleLoop {
                 warn!("an Observation can't be read, and makes no remediation");
                 continue;
             };
-            let observed_at = created_at(&observation.metadata);
-            if !is_from_watch && observed_at <= self.handled_until() {
+            let handled_until = self.handled_until();
+            if !is_from_watch && cause::observed_at(&observation) <= handled_until {
+                continue;
+            }
+            if !self.reopenings.note(&observation, handled_until) {
                 continue;
             }
             // A later page may have objects newer than the first page. Others of that age come only with the watch.
             if first_page_version.is_none_or(|version| object.version <= version) {
-                self.created_watermark = self.created_watermark.max(observed_at);
+                let created_at = created_at(&observation.metadata);
+                self.created_watermark = self.created_watermark.max(created_at);
             }
             let Some(target) = self.target_for(&observation, ignores_namespace) else {
                 continue;
@@ -319,9 +337,7 @@ impl RuleLoop {
         is_cluster_wide: bool,
     ) -> Option<ChangeTarget> {
         let meta = &observation.metadata;
-        let observed_at = meta.creation_timestamp.as_ref()?.0;
-        let rule_created_at = self.rule.metadata.creation_timestamp.as_ref()?.0;
-        if observed_at < rule_created_at {
+        if cause::observed_at(observation) < created_at(&self.rule.metadata) {
             return None;
         }
         let uid = meta.annotations.as_ref()?.get(INGESTOR_UID)?;
@@ -364,7 +380,7 @@ impl RuleLoop {
 
     /// Shows in the status and the metrics why an Observation has to wait.
     async fn report_wait(&mut self, observation: &Observation, reason: ConditionState) {
-        self.waiting_since = Some(created_at(&observation.metadata));
+        self.waiting_since = Some(cause::observed_at(observation));
         self.wait_reason = Some(reason);
         self.write_status_if_due().await;
     }
@@ -384,8 +400,8 @@ impl RuleLoop {
         tokio::time::sleep(retry_delay(failure)).await;
     }
 
-    /// Derives the name of the remediation or Job from the rule and the Observation's UID, so that all cores agree. It
-    /// reuses the hash that names Observations, with the rule in the place of the Ingestor.
+    /// Derives the name of the remediation or Job from the rule, the Observation's UID and its reopening, so that all
+    /// cores agree. It reuses the hash that names Observations, with the rule in the place of the Ingestor.
     fn name_for(&self, observation: &Observation) -> String {
         let rule = Identity {
             uid: self.rule.uid().unwrap_or_default(),
@@ -393,7 +409,12 @@ impl RuleLoop {
             namespace: String::new(),
             namespace_uid: String::new(),
         };
+        let uid = observation.uid().unwrap_or_default();
+        let id = match cause::reopened_at(observation) {
+            Some(at) => format!("{uid}/{}", at.0),
+            None => uid,
+        };
         let item_index = 0;
-        names::event(&rule, &observation.uid().unwrap_or_default(), item_index)
+        names::event(&rule, &id, item_index)
     }
 }

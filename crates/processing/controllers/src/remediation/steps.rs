@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::{
     namespace::{StepOutcome, StepResult, StepRunner},
@@ -16,7 +16,8 @@ use api::{
 };
 use ops::kube::call;
 use remedy::{
-    hidden, plan,
+    cause::TARGET_MAY_BE_NEWER,
+    gitops, hidden, plan,
     rules::check_automatic_approval,
     steps::{AWAITING_RULE, is_target_busy},
     verify,
@@ -33,13 +34,19 @@ const DEFAULT_VERIFY_TIMEOUT: Duration = Duration::from_mins(10);
 
 impl StepRunner<'_> {
     /// Writes the planned change into the status for approval; `reason` and `message` tell a person why that is needed.
-    /// A patch that changes nothing succeeds at once. A rule's remediation first waits for the rule to decide.
+    /// A patch that changes nothing succeeds at once. A rule's remediation first waits for the rule to decide,
+    /// unless there is doubt about its target.
     pub(super) async fn propose(&self, plan: &Plan, reason: &str, message: &str) -> StepResult {
         let spec = &self.remediation.spec;
         let is_noop = plan.patch.is_some() && plan.changes.is_empty();
         let (phase, ready) = if is_noop {
             let why = format!("{} is already in the desired state", plan.target_ref.title);
             (Phase::Succeeded, ConditionState::ok("NothingToDo", why))
+        } else if let Some(doubt) = &plan.doubt {
+            (
+                Phase::Proposed,
+                self.approval_required(TARGET_MAY_BE_NEWER, doubt),
+            )
         } else if spec.rule.is_some() && spec.approval.is_none() {
             let why = "its rule has yet to decide whether it needs approval";
             (Phase::Proposed, ConditionState::not_ok(AWAITING_RULE, why))
@@ -55,6 +62,7 @@ impl StepRunner<'_> {
         status.target = Some(self.target_kind_and_name());
         status.changes = hidden::redact(&plan.changes);
         status.change = Some(plan::summarize(&spec.action, &status.changes));
+        status.warning = gitops::warning(&spec.action, &plan.object);
         status.plan = Some(plan.digest.clone());
         status.target_uid = Some(uid_of(&plan.object).to_owned());
         status.proposed_at = Some(self.now_as_text());
@@ -115,11 +123,12 @@ impl StepRunner<'_> {
             }
             return Ok(StepOutcome::RetryAfter(BUSY_RETRY));
         }
-        if approved_digest != plan.digest {
+        if approved_digest != plan.digest || (approver.is_none() && plan.doubt.is_some()) {
             return self.propose_anew(&plan).await;
         }
         let mut status = self.observed_status();
         status.phase = Some(Phase::Running);
+        status.warning = gitops::warning(&self.remediation.spec.action, &plan.object);
         status.approved_by = approver.map(str::to_owned);
         status.began_at = Some(self.now_as_text());
         let why = approval.unwrap_or_else(|| "its rule has approved it in advance".to_owned());
@@ -127,7 +136,7 @@ impl StepRunner<'_> {
         self.write_status(ready, status).await
     }
 
-    async fn propose_anew(&self, plan: &Plan) -> StepResult {
+    pub(super) async fn propose_anew(&self, plan: &Plan) -> StepResult {
         let why = "the approval was for different changes than are needed now";
         self.propose(plan, "PlanChanged", why).await
     }
@@ -174,6 +183,9 @@ impl StepRunner<'_> {
         let spec = &self.remediation.spec;
         let target = self.find_target().await?;
         let worked = match self.read_target(&target).await {
+            Ok(Some(object)) if let Some(why) = self.revert(&target.title, &object) => {
+                return self.end_as_reverted(why).await;
+            }
             Ok(object) => has_worked(spec, object.as_ref()),
             Err(StepError::Blocked(refusal)) => {
                 // The time may have run out during an outage of the API server, which knows no roles at its start.
@@ -207,6 +219,36 @@ impl StepRunner<'_> {
         let ready = ConditionState::not_ok("NotVerified", why);
         self.write_status(ready, self.ended_status(Phase::Failed))
             .await
+    }
+
+    /// Fails a succeeded remediation whose patch was reverted, also by a tool that has recreated the object.
+    pub(super) async fn watch_for_revert(&self, pause: Duration) -> StepResult {
+        let reading = async {
+            let target = self.find_target().await?;
+            let object = self.read_by_name(&target).await?;
+            Ok::<_, StepError>(object.and_then(|it| self.revert(&target.title, &it)))
+        };
+        match reading.await {
+            Ok(Some(why)) => return self.end_as_reverted(why).await,
+            Ok(None) => {}
+            // A failed read is no evidence against the success.
+            Err(error) => {
+                warn!(remediation = %self.full_name(), ?error, "a target can't be checked for a revert; it is tried again");
+            }
+        }
+        Ok(StepOutcome::RetryAfter(pause))
+    }
+
+    /// Returns a message if the target is watched for a revert, and `object` shows one.
+    fn revert(&self, title: &str, object: &Value) -> Option<String> {
+        gitops::watch_pause(self.remediation, self.context.clock.now())?;
+        gitops::revert(self.remediation, title, object)
+    }
+
+    async fn end_as_reverted(&self, why: String) -> StepResult {
+        let status = self.ended_status(Phase::Failed);
+        let ready = ConditionState::not_ok(gitops::REVERTED, why);
+        self.write_status(ready, status).await
     }
 
     /// Undoes the remediation's change of its target, except for values that somebody else has changed since.

@@ -44,6 +44,8 @@ pub(super) struct Plan {
     pub(super) patch: Option<Value>,
     pub(super) changes: Vec<FieldChange>,
     pub(super) digest: String,
+    /// Why a rule's cause may be about an earlier object of this name. Only a person can then approve the change.
+    pub(super) doubt: Option<String>,
 }
 
 impl StepRunner<'_> {
@@ -57,10 +59,7 @@ impl StepRunner<'_> {
         }
         let patch = plan::patch(self.remediation).map_err(StepError::Permanent)?;
         let target_ref = self.find_target().await?;
-        self.require_firing_alert(&target_ref, None).await?;
-        let object = self.read_target(&target_ref).await?;
-        self.require_same_target(&target_ref, object.as_ref())
-            .map_err(StepError::Withdrawn)?;
+        let (object, doubt) = self.read_target_of_cause(&target_ref, None).await?;
         let Some(object) = object else {
             let why = match self.stored_status().target_uid {
                 Some(_) => format!("{} was deleted or recreated", target_ref.title),
@@ -91,6 +90,7 @@ impl StepRunner<'_> {
             object,
             patch,
             changes,
+            doubt,
         })
     }
 
@@ -129,8 +129,13 @@ impl StepRunner<'_> {
     /// Reads the remediation's target; `None`: it is gone, or another object has its name.
     pub(super) async fn read_target(&self, target: &Found) -> Result<Option<Value>, StepError> {
         let planned_uid = self.stored_status().target_uid;
+        let object = self.read_by_name(target).await?;
+        Ok(object.filter(|it| planned_uid.is_none_or(|uid| uid == uid_of(it))))
+    }
+
+    /// Reads the object that has the target's name now, whatever its UID is.
+    pub(super) async fn read_by_name(&self, target: &Found) -> Result<Option<Value>, StepError> {
         match self.remediator.read(target).await {
-            Ok(object) if planned_uid.is_some_and(|uid| uid != uid_of(&object)) => Ok(None),
             Ok(object) => Ok(Some(object)),
             Err(failure) if failure.cause.is_object_missing() => Ok(None),
             Err(failure) => Err(self.classify_failure(failure, target)),

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::{LIMIT_REACHED, Outcome, POLL_EVERY, RuleLoop};
 use crate::{
-    conditions::{ConditionState, created_at},
+    conditions::{ConditionState, to_timestamp},
     remediation::{
         remediator,
         target::{
@@ -44,7 +44,7 @@ impl RuleLoop {
         cron_job: &str,
         run: &RunJob,
     ) -> Outcome {
-        let observed_at = created_at(&observation.metadata);
+        let observed_at = remedy::cause::observed_at(observation);
         let (mut recount_delay, max_delay) = RECOUNT_BACKOFF;
         while !is_too_old(&self.status, observed_at, self.context.now().wall) {
             let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
@@ -102,8 +102,7 @@ impl RuleLoop {
 
         let reached = self.reached_limit(&remediator, &job, run).await;
         if let Some(limit) = reached.map_err(|it| classify_job_failure(it, &namespace))? {
-            let since = observation.metadata.creation_timestamp.as_ref();
-            let since = since.map(|at| at.0.to_string()).unwrap_or_default();
+            let since = to_timestamp(remedy::cause::observed_at(observation));
             let why = format!("{limit}; Observations wait since {since}");
             return Err(StepError::Blocked(Refusal::new(LIMIT_REACHED, why)));
         }

@@ -7,8 +7,8 @@ use kube::{Resource as _, ResourceExt as _};
 
 use super::{LIMIT_REACHED, Outcome, POLL_EVERY, RuleLoop};
 use crate::{
-    conditions::{ConditionState, created_at, to_timestamp},
-    remediation::{cause::ended_alerts, remediator, target::uid_of},
+    conditions::{ConditionState, to_timestamp},
+    remediation::{cause::standings, remediator, target::uid_of},
 };
 use api::{
     Observation, ZenAgentRemediation,
@@ -23,7 +23,7 @@ use ops::kube::{
 };
 use remedy::{
     Refusal,
-    cause::{self, Cause},
+    cause::{self, Cause, Match, Standing, TARGET_GONE},
     rules::{self, Admission},
 };
 
@@ -42,10 +42,10 @@ impl RuleLoop {
         target: &Target,
     ) -> Outcome {
         let name = self.name_for(observation);
-        let observed_at = created_at(&observation.metadata);
+        let observed_at = cause::observed_at(observation);
         let needs_approval = self.rule.spec.approval == Mode::Required;
         let cause = Cause::of_observation(observation, target);
-        if cause.alert_id.is_some() {
+        if observation.spec.ended == Some(false) {
             self.wait_for_possible_end(observation).await;
         }
         loop {
@@ -94,7 +94,7 @@ impl RuleLoop {
     async fn wait_for_place(&mut self, observation: &Observation) {
         let limit = rules::max_open(&self.rule);
         let namespace = self.rule.namespace().unwrap_or_default();
-        let since = to_timestamp(created_at(&observation.metadata));
+        let since = to_timestamp(cause::observed_at(observation));
         let why = format!(
             "all {limit} places for remediations are taken, and Observations have waited since {since}. Approve or deny those that `kubectl -n {namespace} get zarem` lists, or raise maxOpen"
         );
@@ -133,19 +133,29 @@ impl RuleLoop {
             Err(failure) if failure.cause.is_object_missing() => None,
             Err(_) => return Ok(None),
         };
-        cause.check_target(&found.title, object.as_ref(), None)?;
+        // Whether it is still open is read last, since that takes a list.
+        let standing = match cause.alert_id {
+            Some(_) => Standing::Open,
+            None => Standing::Unknown,
+        };
+        // Only a proposal waits for its target. Alerts about Pods that are gone for good would fill the rule.
+        if cause.match_target(&found.title, object.as_ref(), None, standing)? == Match::Missing {
+            let why = format!("{} doesn't exist", found.title);
+            return Err(Refusal::new(TARGET_GONE, why));
+        }
         Ok(object.map(|it| uid_of(&it).to_owned()))
     }
 
     /// A failed read counts as no end, since the remediation asks again.
     async fn has_ended(&mut self, cause: &Cause) -> bool {
         let namespace = self.rule.namespace().unwrap_or_default();
-        let ended = ended_alerts(&self.context.client, &namespace, cause.alert_id.as_slice()).await;
-        ended.is_ok_and(|it| !it.is_empty())
+        let ids = cause.alert_id.as_slice();
+        let read = standings(&self.context.client, &namespace, ids).await;
+        read.is_ok_and(|read| ids.iter().any(|id| read.of(id) == Standing::Ended))
     }
 
     async fn wait_for_possible_end(&mut self, observation: &Observation) {
-        let observed_at = created_at(&observation.metadata);
+        let observed_at = cause::observed_at(observation);
         let received_at =
             cause::received_at(&observation.metadata.annotations).unwrap_or(observed_at);
         loop {
