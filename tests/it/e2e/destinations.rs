@@ -1,5 +1,6 @@
 //! Tests the requests that Destinations send, with receivers on the loopback interface.
 
+mod ends;
 mod handover;
 mod when;
 

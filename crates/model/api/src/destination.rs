@@ -46,6 +46,9 @@ pub const ANSWER: usize = 200;
 /// Maximum length of the error of a Destination's `when` in its status, in characters. Longer errors are cut.
 pub const MAX_WHEN_ERROR: usize = 200;
 
+/// Maximum length of `status.recentNews`: 128 hashes of 16 digits.
+pub const MAX_RECENT_NEWS: usize = 2_048;
+
 /// Digits of the largest `resourceVersion`, which has 64 bits.
 const MAX_VERSION: usize = 20;
 
@@ -118,6 +121,10 @@ const MAX_OBSERVATION_NAME: usize = 2 * SUBDOMAIN + 1;
         "!has(self.subscribers) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')",
         "when, allNamespaces and minSeverity choose Observations, and subscribers get the events of Ingestors: use subscribers.when and subscribers.namespaceSelector",
     ),
+    rule(
+        "!has(self.onlyNew) || !(has(self.http) || has(self.kafka) || has(self.nats) || has(self.subscribers))",
+        "onlyNew chooses Observations, and this receiver gets the events of Ingestors: remove it",
+    ),
 ]))]
 pub struct DestinationSpec {
     /// A channel in Slack, or in a Slack-compatible chat. Mattermost shows only their titles and links.
@@ -151,6 +158,9 @@ pub struct DestinationSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
+    /// Whether to send only new Observations that `minSeverity` and `when` select. Otherwise the receiver also hears when a finding or a proposal changes or ends, and gets the end of all that it was told of. Default: true with `webhook.body` or `pagerDuty.key`, else false.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only_new: Option<bool>,
     /// Shortest time between two messages to a chat, 1s to 24h. Each message covers all Observations since the previous one. Messages to Teams are also at least 15s apart, since a workflow posts no more.
     #[serde(default = "default_interval")]
     #[schemars(
@@ -180,6 +190,7 @@ impl Default for DestinationSpec {
             subscribers: None,
             min_severity: default_min_severity(),
             when: None,
+            only_new: None,
             every: default_interval(),
             all_namespaces: false,
             enabled: default_enabled(),
@@ -197,6 +208,15 @@ impl DestinationSpec {
             ReceiverSpec::Webhook(webhook) => webhook.resend_since.as_deref(),
             ReceiverSpec::Forward(_) => None,
         }
+    }
+
+    /// Returns `onlyNew`, or its default. An expression that was written for new Observations would make a fix look
+    /// like another finding, or let one fix resolve an incident that many findings share.
+    #[must_use]
+    pub fn sends_only_new(&self) -> bool {
+        let has_body = self.webhook.as_ref().is_some_and(|it| it.body.is_some());
+        let has_key = self.pager_duty.as_ref().is_some_and(|it| it.key.is_some());
+        self.only_new.unwrap_or(has_body || has_key)
     }
 
     /// Returns whether `retryOn` forbids sending an event twice, as for a command.
@@ -244,7 +264,7 @@ pub struct ValueRef {
 pub struct Chat {
     /// Secret with the channel's URL. Everybody who knows this URL can write to the channel.
     pub secret_ref: ValueRef,
-    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created since then are sent again.
+    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created or have changed since then are sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub resend_since: Option<String>,
@@ -256,11 +276,11 @@ pub struct Chat {
 pub struct PagerDuty {
     /// Secret with the integration key.
     pub secret_ref: ValueRef,
-    /// CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. The cluster's name, if it has one, is put before it. Default: the cluster, the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name.
+    /// CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. The cluster's name, if it has one, is put before it. Default: the cluster, the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name. A finding or a proposal has the cluster, the namespace, the source and its `lifecycle.id`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub key: Option<String>,
-    /// CEL expression over `event`. Where it is true, the Observation resolves the incident, and is sent whatever its severity. Default: where `event.ended` is true; `minSeverity` then also applies to resolving events.
+    /// CEL expression over `event`. Where it is true, the Observation resolves the incident, and is sent whatever its severity. Default: where `event.ended` is true; `minSeverity` then also applies to resolving events. It isn't asked about the end of a finding or a proposal, nor about an end that is sent only because its beginning was.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub resolve_if: Option<String>,
@@ -268,7 +288,7 @@ pub struct PagerDuty {
     #[serde(default = "default_pagerduty_url")]
     #[schemars(length(min = 1, max = MAX_URL), regex(pattern = URL_PATTERN))]
     pub url: String,
-    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created since then are sent again. An incident that is resolved may page once more.
+    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created or have changed since then are sent again. An incident that is resolved may page once more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub resend_since: Option<String>,
@@ -317,7 +337,7 @@ pub struct Receiver {
     /// Signature of the requests, with the same settings as an entry of an Ingestor's `auth`, but not `mtls` or `sns`. Another Zen Fabric can verify the requests with the same entry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sign: Option<Auth>,
-    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created since then are sent again, with the same ids.
+    /// Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored Observations that were created or have changed since then are sent again, with the same ids.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub resend_since: Option<String>,
@@ -384,6 +404,10 @@ pub struct DestinationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
     pub newest: Option<String>,
+    /// Hashes of the latest messages that `source` covers and that have a `lifecycle`. By them, a core that takes over tells a change from a later write of the same Observation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = MAX_RECENT_NEWS))]
+    pub recent_news: Option<String>,
     /// Value of the receiver's `resendSince` for which sending again has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::timestamp")]
@@ -423,7 +447,7 @@ pub struct WhenFailed {
     /// Number of skipped Observations.
     #[schemars(range(min = 1, max = SAFE_INTEGER))]
     pub count: i64,
-    /// Creation time of the oldest one.
+    /// When the oldest one was created or changed.
     #[schemars(schema_with = "schema::timestamp")]
     pub since: String,
     /// Last skipped Observation, as `namespace/name`.

@@ -50,6 +50,7 @@ impl DestinationSpec {
             subscribers,
             min_severity: _,
             when: _,
+            only_new: _,
             every: _,
             all_namespaces: _,
             enabled: _,

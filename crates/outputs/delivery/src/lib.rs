@@ -21,5 +21,5 @@ mod tests;
 
 pub use notify::{
     Batching, Choice, Facts, Item, KeyPrefix, MessageContent, Metadata, Outbox, Rejection, Rules,
-    SeverityCounts, answer, event_inputs, formats, slower_pace,
+    SeverityCounts, answer, audience, event_inputs, formats, slower_pace,
 };

@@ -7,10 +7,12 @@
 //! ```
 
 pub mod answer;
+pub mod audience;
 mod batching;
 mod digest;
 pub mod formats;
 mod key_prefix;
+mod news;
 mod notice;
 mod outbox;
 mod rules;
@@ -21,7 +23,10 @@ pub use key_prefix::KeyPrefix;
 pub use outbox::{Outbox, Rejection};
 pub use rules::{Choice, Rules, event_inputs};
 
-use api::{Observation, observation::Severity};
+use api::{
+    Observation,
+    observation::{Lifecycle, Severity},
+};
 use bytes::Bytes;
 use jiff::Timestamp;
 use serde::Deserialize;
@@ -43,6 +48,7 @@ pub struct Metadata {
     pub name: Box<str>,
     pub uid: Box<str>,
     pub creation_timestamp: Option<Timestamp>,
+    generation: Option<i64>,
     annotations: Annotations,
 }
 
@@ -55,6 +61,10 @@ struct Annotations {
     ingestor_uid: Option<Box<str>>,
     #[serde(rename = "zen.io/until-absent-for")]
     until_absent_for: Option<Box<str>>,
+    #[serde(rename = "zen.io/audience")]
+    audience: Option<Box<str>>,
+    #[serde(rename = "zen.io/unselected")]
+    unselected: Option<Box<str>>,
 }
 
 /// Fields of an Observation's `spec` that decide how a message shows it.
@@ -67,6 +77,7 @@ pub struct Facts {
     pub event_type: Box<str>,
     /// `true`: what the event tells of is over. `false`: it has begun.
     pub ended: Option<bool>,
+    pub lifecycle: Option<Box<Lifecycle>>,
 }
 
 impl Item {
@@ -131,7 +142,7 @@ impl Item {
     }
 }
 
-/// Returns an Observation for tests. `changes` has other values for it, by their JSON pointers.
+/// Returns an Observation for tests. `changes` has other or further values for it, by their JSON pointers.
 #[cfg(test)]
 fn sample_item(changes: serde_json::Value) -> Item {
     let mut object = serde_json::json!({
@@ -147,7 +158,8 @@ fn sample_item(changes: serde_json::Value) -> Item {
         },
     });
     for (pointer, value) in changes.as_object().unwrap() {
-        *object.pointer_mut(pointer).unwrap() = value.clone();
+        let (parent, name) = pointer.rsplit_once('/').unwrap();
+        object.pointer_mut(parent).unwrap()[name] = value.clone();
     }
     Item::parse(object.to_string().into()).unwrap()
 }

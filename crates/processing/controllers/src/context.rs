@@ -11,6 +11,7 @@ use tracing::debug;
 
 use crate::{
     JournalRole,
+    destinations::Audience,
     ingestors::{Ingestors, Namespaces},
 };
 use api::Owner;
@@ -140,6 +141,7 @@ pub struct Context {
     pub observation_room: Arc<dyn ObservationRoom>,
     pub ingestors: Arc<Ingestors>,
     pub namespaces: Arc<Namespaces>,
+    pub audience: Arc<Audience>,
     pub client: Client,
     /// Shared by this core's writes of statuses, except the last one of a Destination of Observations.
     pub status_writes: WriteLimit,

@@ -8,6 +8,7 @@
 //!
 //! The pure `delivery` decides what is sent when. A core that takes over goes on from the position in the status.
 
+mod audience;
 mod awaited_message;
 mod away;
 mod feedback;
@@ -18,6 +19,7 @@ mod metrics;
 mod outage;
 mod pace_status;
 mod pacing;
+mod recent;
 mod report;
 mod run;
 mod skipped;
@@ -46,7 +48,7 @@ use kube::{
 use parking_lot::Mutex;
 
 use self::tenure::Tenures;
-pub use self::{metrics::Metrics, pacing::Pacer};
+pub use self::{audience::Audience, metrics::Metrics, pacing::Pacer};
 use crate::{Context, loops::ControlLoops};
 use api::{Destination, destination::Subscribers};
 use base::{Bucket, DestinationUid, IngestorUid, wait::sleep_until};
@@ -115,6 +117,9 @@ pub async fn manage(context: Arc<Context>, pacer: Arc<Pacer>, metrics: Metrics) 
             }
         };
         let now = context.clock.instant();
+        if let Some(event) = &event {
+            context.audience.apply(event.as_ref().ok());
+        }
         if let Some(Err(error)) = &event {
             watch_at = now + log_throttle.log_interruption("Destinations", error, now);
         }

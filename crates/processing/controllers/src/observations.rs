@@ -49,16 +49,3 @@ pub(crate) fn position_of(meta: &ObjectMeta) -> Option<WatchPosition> {
 pub(crate) const fn is_bookmark(event: &InformerEvent) -> bool {
     matches!(event, InformerEvent::Change(WatchEvent::Bookmark(_)))
 }
-
-/// Turns the update of an Observation into a bookmark: only its creation counts.
-pub(crate) fn ignore_updates(event: InformerEvent) -> InformerEvent {
-    match event {
-        InformerEvent::Change(WatchEvent::Modified(object)) => {
-            InformerEvent::Change(WatchEvent::Bookmark(object.version))
-        }
-        InformerEvent::Answer(_)
-        | InformerEvent::Change(_)
-        | InformerEvent::End
-        | InformerEvent::Failed(_) => event,
-    }
-}

@@ -35,6 +35,7 @@ pub(super) fn spawn(
         observation_room: Arc::clone(&shared.quota) as _,
         ingestors: Arc::clone(&shared.ingestors),
         namespaces: Arc::clone(&shared.namespaces),
+        audience: Arc::clone(&shared.audience),
         client,
         status_writes: WriteLimit::default(),
         clock: Arc::clone(&shared.clock),

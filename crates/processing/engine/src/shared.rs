@@ -3,7 +3,7 @@
 use std::sync::{Arc, OnceLock, atomic::AtomicU64};
 
 use controllers::{
-    destinations::Pacer,
+    destinations::{Audience, Pacer},
     ingestors::{Ingestors, Namespaces},
     sources::Sources,
 };
@@ -58,6 +58,7 @@ pub(super) struct Shared {
     pub(super) large_events: LargeEventPools,
     pub(super) ingestors: Arc<Ingestors>,
     pub(super) namespaces: Arc<Namespaces>,
+    pub(super) audience: Arc<Audience>,
     pub(super) write_states: WriteStates,
     pub(super) sources: Arc<Sources>,
     pub(super) presence: Board,
@@ -85,12 +86,15 @@ impl Shared {
         let metrics = Metrics::register(registry)?;
         let quota = Arc::new(ObservationQuota::new(options.max_observations));
         let limiter = Limiter::new(Arc::clone(clock));
+        let namespaces = Arc::<Namespaces>::default();
+        let audience = Arc::new(Audience::new(ports.client.clone(), Arc::clone(&namespaces)));
         let writer = Writer::new(
             Observations::new(ports.client.clone()),
             Arc::clone(&limiter),
             metrics.clone(),
             Arc::clone(clock),
             Arc::clone(&quota),
+            Arc::clone(&audience),
         );
         Ok(Self {
             journals: Journals::new(clock.instant()),
@@ -110,7 +114,8 @@ impl Shared {
             spec_cache: Specs::default(),
             large_events: LargeEventPools::default(),
             ingestors: Arc::default(),
-            namespaces: Arc::default(),
+            namespaces,
+            audience,
             write_states: WriteStates::default(),
             sources: Arc::new(Sources::new(registry, Arc::clone(clock))?),
             presence: Board::register(registry)?,

@@ -304,6 +304,38 @@ async fn a_handover_within_a_resend_sends_nothing_a_third_time() {
 }
 
 #[tokio::test]
+async fn after_a_handover_a_later_write_repeats_no_change_and_an_older_change_is_not_lost() {
+    let fleet = Fleet::new().await;
+    let (gateway, core) = tokio::join!(fleet.gateway(0), fleet.core(0));
+    let names = ["hook".to_owned()];
+    fleet.create("hook", "webhook").await;
+    fleet.observe(0..2).await;
+    let observations = fleet.cluster.api::<Observation>(NAMESPACE);
+    let created_at = observations
+        .get("number-01")
+        .await
+        .unwrap()
+        .creation_timestamp();
+    let fix = async |name: &str, microseconds: u32| {
+        let at = created_at.as_ref().unwrap().0;
+        let lifecycle = json!({
+            "id": name, "state": "Fixed", "openedAt": at, "endedAt": at,
+            "changedAt": at.to_string().replace('Z', &format!(".{microseconds:06}Z")),
+        });
+        let patch = json!({ "spec": { "lifecycle": lifecycle } });
+        observations.merge_patch(name, patch).await;
+    };
+    fix("number-00", 900_000).await;
+    until("the fix arrives", || fleet.arrivals("hook", 0) == 2).await;
+    stop(core).await;
+    let _next = tokio::join!(stop(gateway), fleet.gateway(1), fleet.core(1));
+    let processed = json!({ "processed": true });
+    observations.merge_status("number-00", processed).await;
+    fix("number-01", 100_000).await;
+    fleet.assert_arrivals(&names, 2, 2).await;
+}
+
+#[tokio::test]
 async fn a_new_generation_begins_where_the_last_one_has_ended() {
     let fleet = Fleet::new().await;
     let (gateway, _core) = tokio::join!(fleet.gateway(0), fleet.core(0));

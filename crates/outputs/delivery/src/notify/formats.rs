@@ -4,6 +4,7 @@
 //! the values of some `details` become links, with a text of their own.
 
 mod links;
+mod proposal;
 mod text;
 
 use std::slice;
@@ -16,7 +17,7 @@ use serde_json::{Value, json, value::RawValue};
 pub use self::text::one_line;
 use self::{
     links::{Link, is_too_long_link, links},
-    text::{escape_link_url, has_word, plain_value, truncate, without_markup},
+    text::{escape_link_url, has_word, join_within, plain_value, truncate, without_markup},
 };
 use crate::notify::{Item, MessageContent};
 
@@ -30,7 +31,10 @@ pub const TITLE_DETAILS: [&str; 3] = ["summary", "title", "message"];
 const MAX_DETAIL_BYTES: usize = 2_000;
 const MAX_DETAIL_LINES: usize = 40;
 
-/// Maximum length of the line that counts omitted Observations, in bytes. Slack refuses a section of over 3,000.
+/// Slack refuses a section of over 3,000 characters.
+const MAX_SECTION_BYTES: usize = 3_000;
+
+/// Maximum length of the line that counts omitted Observations, in bytes. It is one section.
 const MAX_OMITTED_BYTES: usize = 2_000;
 
 /// Slack refuses blocks with some 13,200 characters.
@@ -103,6 +107,7 @@ impl Entry {
             title,
         };
         let mut is_complete = true;
+        let has_own_lines = |name: &str| proposal::has_own_lines(item, name);
         for (name, value) in spec.iter().flat_map(|spec| &spec.details) {
             let text = match value.as_str() {
                 Some(url) if is_too_long_link(name, value) => {
@@ -113,7 +118,8 @@ impl Entry {
             };
             let is_title = TITLE_DETAILS.contains(&name.as_str()) && entry.title.contains(&text);
             let is_copy = spec.as_ref().is_some_and(|spec| repeats_detail(spec, name));
-            if is_title || is_copy || entry.links.iter().any(|link| link.detail == *name) {
+            let is_link = entry.links.iter().any(|link| link.detail == *name);
+            if is_title || is_copy || is_link || has_own_lines(name) {
                 continue;
             }
             let line = truncate(&format!("{}: {text}", one_line(name)), max_line_bytes);
@@ -127,7 +133,10 @@ impl Entry {
         if !is_complete {
             entry.lines.push("…".to_owned());
         }
-        let time = spec.map(|spec| format!("{} · ", spec.detected_at.0));
+        if let Some(spec) = &spec {
+            entry.lines.extend(proposal::lines(item, spec));
+        }
+        let time = spec.map(|spec| format!("{} · ", times(item, &spec)));
         let region = (style.region != DEFAULT_REGION).then(|| format!("{} · ", style.region));
         let [time, region] = [time, region].map(Option::unwrap_or_default);
         entry
@@ -135,6 +144,24 @@ impl Entry {
             .push(format!("{time}{region}{}", item.namespaced_name()));
         entry
     }
+}
+
+/// Returns when an Observation was detected, or for a change when that was, by whom, and since when it was open.
+fn times(item: &Item, spec: &ObservationSpec) -> String {
+    let Some((lifecycle, at)) = item.lifecycle().zip(item.changed_at()) else {
+        return spec.detected_at.0.to_string();
+    };
+    let what = if item.is_resolved() {
+        "ended"
+    } else {
+        "changed"
+    };
+    let by = lifecycle
+        .by
+        .as_deref()
+        .map(|it| format!(" by {}", one_line(it)));
+    let (by, opened_at) = (by.unwrap_or_default(), lifecycle.opened_at.0);
+    format!("{what} {at:.0}{by} · opened {opened_at}")
 }
 
 /// Renders a chat message of at most `max_bytes`. While it is too large, an Observation is omitted. If a single
@@ -171,7 +198,11 @@ pub fn slack(content: &MessageContent, style: ChatStyle<'_>) -> Value {
             let (mut texts, mut blocks) = (Vec::new(), Vec::new());
             for entry in entries {
                 let lines = [slice::from_ref(&entry.title), &entry.lines].concat();
-                blocks.push(section(lines.join("\n")));
+                blocks.extend(
+                    join_within(&lines, MAX_SECTION_BYTES)
+                        .into_iter()
+                        .map(section),
+                );
                 let to_markup = |Link { text, url, .. }: &Link| {
                     format!("<{}|{}>", escape_link_url(url), without_markup(text))
                 };
@@ -240,7 +271,10 @@ pub fn pager_duty(
     (incident, resolves): (&str, bool),
     cluster: Option<&str>,
 ) -> Value {
-    let spec = item.observation().ok().map(|observation| observation.spec);
+    let mut spec = item.observation().ok().map(|observation| observation.spec);
+    if let Some(spec) = spec.as_mut().filter(|_| item.is_unselected_end()) {
+        spec.details.clear();
+    }
     let links = spec.as_ref().map(links).unwrap_or_default();
     let links = links.iter();
     let links = links.map(|link| json!({ "href": link.url, "text": link.text }));
@@ -311,10 +345,10 @@ pub fn title(item: &Item, spec: Option<&ObservationSpec>) -> String {
     let text = texts.find(|text| !text.is_empty());
     let parts = resource_parts(spec);
     let resource = resource_label(&parts);
-    let severity = if item.is_resolved() {
-        "ok"
-    } else {
-        severity_label(item.spec.severity)
+    let severity = match item.lifecycle() {
+        Some(lifecycle) if item.is_end_by_change() => one_line(&lifecycle.state).to_lowercase(),
+        _ if item.is_resolved() => "ok".to_owned(),
+        _ => severity_label(item.spec.severity).to_owned(),
     };
     let event_type = &item.spec.event_type;
     // If an event has a text and says whether it has ended, its type is left out: it mostly repeats only that.
@@ -375,7 +409,7 @@ fn summarize_omitted(content: &MessageContent) -> Option<String> {
 #[derive(Serialize)]
 struct CloudEvent<'a> {
     specversion: &'static str,
-    id: &'a str,
+    id: String,
     source: String,
     #[serde(rename = "type")]
     kind: &'static str,
@@ -405,14 +439,14 @@ fn cloud_event(item: &Item) -> serde_json::Result<CloudEvent<'_>> {
     let meta = &item.metadata;
     Ok(CloudEvent {
         specversion: "1.0",
-        id: &meta.uid,
+        id: item.news_id(),
         source: format!(
             "/apis/zen.watcher.io/v1/namespaces/{}/observations",
             meta.namespace
         ),
         kind: "io.watcher.zen.observation",
         subject: &meta.name,
-        time: meta.creation_timestamp.map(|at| at.to_string()),
+        time: item.news_time().map(|at| at.to_string()),
         datacontenttype: "application/json",
         dataschema: OBSERVATION_SCHEMA,
         data: serde_json::from_slice(&item.body)?,
@@ -422,7 +456,10 @@ fn cloud_event(item: &Item) -> serde_json::Result<CloudEvent<'_>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::notify::sample_item;
+    use crate::notify::{
+        news::tests::{CHANGED_AT, ENDED_AT, finding},
+        sample_item,
+    };
 
     const STYLE: ChatStyle<'_> = ChatStyle {
         cluster: None,
@@ -697,6 +734,64 @@ mod tests {
         let data: Value = serde_json::from_slice(&item.body).unwrap();
         assert_eq!((&event["id"], &event["data"]), (&json!("u1"), &data));
         assert_eq!(event["time"], "2026-01-01T00:00:01Z");
+    }
+
+    #[test]
+    fn every_receiver_learns_when_and_why_a_finding_has_ended() {
+        for (state, label) in [("Fixed", "[fixed]"), ("Unreported", "[unreported]")] {
+            let items = vec![finding(state, Some(CHANGED_AT)).into_news(false)];
+            let event: Value =
+                serde_json::from_slice(&cloud_events(&items, false).unwrap()).unwrap();
+            assert_eq!(event["id"], format!("u1/{CHANGED_AT}"));
+            assert_eq!(event["time"], "2026-01-02T00:00:00.25Z");
+            assert_eq!(event["data"]["spec"]["ended"], true);
+            assert_eq!(event["data"]["spec"]["lifecycle"]["state"], state);
+            let content = MessageContent {
+                items,
+                ..MessageContent::default()
+            };
+            for message in [slack(&content, STYLE), teams(&content, STYLE)] {
+                let text = message.to_string();
+                assert!(text.contains(&format!("{label} CVE-1 in libc")), "{text}");
+                let times = format!("ended {ENDED_AT} · opened 2026-01-01T00:00:01Z");
+                assert!(text.contains(&times), "{text}");
+            }
+        }
+    }
+
+    #[test]
+    fn pager_duty_gets_no_details_of_an_unselected_end() {
+        let end = finding("Fixed", Some(CHANGED_AT)).into_news(false);
+        let has_details = |end: &Item| {
+            let event = pager_duty(end, "R0", ("key", true), None);
+            event.to_string().contains("libc")
+        };
+        assert!(has_details(&end));
+        assert!(!has_details(&end.into_unselected_end(true)));
+    }
+
+    #[test]
+    fn a_proposals_change_needs_no_part_of_the_budget() {
+        let change: Vec<_> = (0..30).map(|it| format!("{it:060}")).collect();
+        let mut details =
+            json!({ "change": change.join("\n"), "command": "approve it", "warning": "Flux" });
+        for filler in 0..50 {
+            details[format!("a{filler}")] = "x".repeat(90).into();
+        }
+        let proposal =
+            sample_item(json!({ "/spec/source": "zen-fabric", "/spec/details": details }));
+        for others in [0, 9] {
+            let mut content = digest(&json!({}), others);
+            content.items.insert(0, proposal.clone());
+            let slack = slack(&content, STYLE);
+            for block in slack["blocks"].as_array().unwrap() {
+                assert!(block["text"]["text"].as_str().unwrap().len() <= MAX_SECTION_BYTES);
+            }
+            for text in [slack, teams(&content, STYLE)].map(|it| it.to_string()) {
+                assert!(change.iter().all(|line| text.contains(line)), "{text}");
+                assert!(text.contains("command: approve it") && text.contains("warning: Flux"));
+            }
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@
 
 mod scan;
 mod set_aside;
+mod unselected;
 
 use std::{
     collections::VecDeque,
@@ -33,7 +34,8 @@ const MAX_QUEUE_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 /// each of them alone. It leaves 12 ms of the 50 within which an Observation is to reach its receiver.
 const LINGER: Duration = Duration::from_millis(38);
 
-/// An Observation that is skipped, since the receiver has refused it before and after it accepted a later one.
+/// An Observation that is skipped: the receiver has refused it before and after it accepted a later one, or has refused
+/// an end that the Destination doesn't select.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     pub observation: String,
@@ -258,6 +260,9 @@ impl<P: Clone> Outbox<P> {
         let mut skipped = None;
         match self.in_flight.take()? {
             Attempt::Queued(message) if is_accepted => self.on_queued_accepted(now, message),
+            Attempt::Queued(message) if self.refuses_unselected_end(&message, reply) => {
+                skipped = self.skip_at_once(now, message, reply);
+            }
             Attempt::Queued(message) => self.on_queued_failed(now, message, reply),
             Attempt::SetAside(index) if is_accepted => {
                 if matches!(self.round, Round::TriesLater { .. }) {
@@ -297,10 +302,13 @@ impl<P: Clone> Outbox<P> {
             }
         };
         self.left_to_send_singly = self.left_to_send_singly.saturating_sub(count);
-        let overtaken = self.set_aside.len();
-        self.set_aside.mark_overtaken(overtaken);
-        if let Some(checkpoint) = message.checkpoint
-            && let Some(reached) = self.set_aside.hold_back(overtaken, checkpoint)
+        self.set_aside.mark_overtaken(self.set_aside.len());
+        self.commit_after_set_aside(message.checkpoint);
+    }
+
+    fn commit_after_set_aside(&mut self, checkpoint: Option<P>) {
+        if let Some(checkpoint) = checkpoint
+            && let Some(reached) = self.set_aside.hold_back(self.set_aside.len(), checkpoint)
         {
             self.committed_checkpoint = Some(reached);
         }

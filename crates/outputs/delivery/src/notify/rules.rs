@@ -6,7 +6,7 @@ use api::{DestinationSpec, Observation, ObservationSpec, observation::Severity};
 use cel::{AsJson, Budget, DEPTH, Inputs, Program, Scope, UnguardedRead, Value, Variable};
 use serde_json::json;
 
-use crate::notify::{Item, KeyPrefix, key_prefix::short_hash};
+use crate::notify::{Item, KeyPrefix, audience, key_prefix::short_hash};
 
 /// Maximum number of JSON values of an Observation that expressions can read. Its `details` have at most 64 KiB.
 const MAX_VALUES: usize = 100_000;
@@ -54,6 +54,8 @@ pub enum Choice {
 #[derive(Clone, Debug)]
 pub struct Rules {
     min_severity: Severity,
+    only_new: bool,
+    is_pager: bool,
     when: Option<Program>,
     uses_namespace_labels: bool,
     key_expression: Option<Program>,
@@ -80,6 +82,8 @@ impl Rules {
         let when = spec.when.as_deref().map(with_labels).transpose();
         Ok(Self {
             min_severity: spec.min_severity,
+            only_new: spec.sends_only_new(),
+            is_pager: pager.is_some(),
             when: when.map_err(|error| ("when", error))?,
             // It compiles with the variable, so nothing else can be wrong without it.
             uses_namespace_labels: compile("when", spec.when.as_ref()).is_err(),
@@ -106,6 +110,47 @@ impl Rules {
         Some(format!("where {field} may be missing, write {guarded}"))
     }
 
+    /// Returns whether `minSeverity` and `when` select an open Observation. `event` gives its [`event_inputs`], which
+    /// the caller makes once for all Destinations.
+    #[must_use]
+    pub fn selects<'a>(
+        &self,
+        severity: Severity,
+        event: impl FnOnce() -> &'a Inputs,
+        namespace_labels: &BTreeMap<String, String>,
+    ) -> bool {
+        severity <= self.min_severity
+            && self.when.as_ref().is_none_or(|when| {
+                let labels = label_values(namespace_labels);
+                let value = when.evaluate_with(event(), labels, &mut Budget::default());
+                matches!(value, Ok(Value::Bool(true)))
+            })
+    }
+
+    /// Does what [`Self::choose`] does, and also sends an end whose audience has this Destination, which is `member`.
+    /// Returns what to send.
+    #[must_use]
+    pub fn choose_news(
+        &self,
+        news: Item,
+        member: &str,
+        namespace_labels: &BTreeMap<String, String>,
+    ) -> (Item, Choice, Option<String>) {
+        // PagerDuty can only trigger or resolve. `Unreported` is no evidence, and no end follows a late beginning.
+        if self.is_pager && !self.only_new && (news.is_unreported() || news.is_late_beginning()) {
+            return (news, Choice::Skip, None);
+        }
+        let (choice, error) = self.choose(&news, namespace_labels);
+        let is_owed =
+            !self.only_new && news.is_resolved() && audience::has(news.audience(), member);
+        if !is_owed || matches!(choice, Choice::Send | Choice::Refuse(_)) {
+            return (news, choice, error);
+        }
+        let end = news.into_unselected_end(self.is_pager);
+        let (choice, error) = self.check_sendable(&end, error);
+        (end, choice, error)
+    }
+
     /// Decides whether to send an Observation. The second value is the error of another expression than `when`, for
     /// the status.
     #[must_use]
@@ -120,10 +165,7 @@ impl Rules {
         if !is_severe_enough && resolve_if.is_none() {
             return (Choice::Skip, None);
         }
-        let labels = namespace_labels
-            .iter()
-            .map(|(name, value)| (&**name, Value::text(value)));
-        let labels = vec![Value::record(labels.collect())];
+        let labels = label_values(namespace_labels);
         let when = self
             .when
             .as_ref()
@@ -131,24 +173,25 @@ impl Rules {
         if when == Some(Ok(false)) {
             return (Choice::Skip, None);
         }
-        let failure = |field: &str, effect: &str, why: String| {
-            let title = item.namespaced_name();
-            format!("`{field}` failed for {title}, {effect}: {why}")
-        };
         let resolve_error = resolve_if.and_then(|it| condition(it, item).err());
-        let resolve_error =
-            resolve_error.map(|why| failure("pagerDuty.resolveIf", "so its `ended` decides", why));
+        let resolve_error = resolve_error
+            .map(|why| failure("pagerDuty.resolveIf", item, "so its `ended` decides", &why));
         if !is_severe_enough && !self.resolves(item) {
             return (Choice::Skip, resolve_error);
         }
         if let Some(Err(why)) = when {
             return (Choice::WhenFailed(why), resolve_error);
         }
+        self.check_sendable(item, resolve_error)
+    }
+
+    /// Returns `Send` or `Refuse` for an Observation that is to be sent, and the error for the status.
+    fn check_sendable(&self, item: &Item, earlier: Option<String>) -> (Choice, Option<String>) {
         let key_error = self
             .own_key(item)
             .err()
-            .map(|why| failure("pagerDuty.key", "which has the default key", why));
-        let mut cel_error = resolve_error.or(key_error);
+            .map(|why| failure("pagerDuty.key", item, "which has the default key", &why));
+        let mut cel_error = earlier.or(key_error);
         let reason = if item.body.len() > MAX_ITEM_BYTES {
             "it is larger than a gateway takes".to_owned()
         } else if item.hops() >= MAX_HOPS {
@@ -156,7 +199,7 @@ impl Rules {
                 "its event has come through {MAX_HOPS} Destinations: one of them sends to an Ingestor whose Observations it gets"
             )
         } else if let Some(Err(why)) = self.body(item) {
-            cel_error = Some(failure("webhook.body", "which is skipped", why.clone()));
+            cel_error = Some(failure("webhook.body", item, "which is skipped", &why));
             why
         } else {
             return (Choice::Send, cel_error);
@@ -184,12 +227,13 @@ impl Rules {
         result.unwrap_or_else(|| item.is_resolved())
     }
 
-    /// `resolveIf` is written for a sender's alerts, and would leave the incident of a delivery notice open, or
-    /// resolve that of the notice that `when` fails.
+    /// `resolveIf` is written for a sender's alerts, and would resolve the incident of the notice that `when` fails. It
+    /// would leave others open: those of delivery notices, findings and proposals, and those that `when` has lost.
     fn resolve_if_for(&self, item: &Item) -> Option<&Program> {
         self.resolve_if
             .as_ref()
             .filter(|_| !item.is_delivery_notice() && !item.is_when_failed_notice())
+            .filter(|_| !item.is_end_by_change() && !item.is_unselected_end())
     }
 
     /// Returns the key of an Observation's PagerDuty incident: the result of `pagerDuty.key`, or else a default.
@@ -227,6 +271,12 @@ impl Rules {
         let Ok(Observation { spec, .. }) = item.observation() else {
             return item.namespaced_name();
         };
+        let prefix = format!("{}/{}", item.metadata.namespace, spec.source);
+        // Alerts have a `lifecycle` too, but an incident must keep the key under which it was opened.
+        let is_alert = item.spec.ended.is_some() && !item.is_end_by_change();
+        if let Some(lifecycle) = item.lifecycle().filter(|_| !is_alert) {
+            return format!("{prefix}/{}", lifecycle.id);
+        }
         let alert = spec.alert_identity();
         let has_name =
             alert.is_some() || spec.resource.as_ref().is_some_and(|it| it.name.is_some());
@@ -237,8 +287,20 @@ impl Rules {
         let event_type = has_type.then_some(&spec.event_type);
         let identity = json!([event_type, spec.resource, alert]).to_string();
         let digest = short_hash(&identity, KEY_DIGEST_BYTES);
-        format!("{}/{}/{digest}", item.metadata.namespace, spec.source)
+        format!("{prefix}/{digest}")
     }
+}
+
+fn failure(field: &str, item: &Item, effect: &str, why: &str) -> String {
+    let title = item.namespaced_name();
+    format!("`{field}` failed for {title}, {effect}: {why}")
+}
+
+/// Returns the values of the variables that only `when` has.
+fn label_values(namespace_labels: &BTreeMap<String, String>) -> Vec<Value> {
+    let labels = namespace_labels.iter();
+    let labels = labels.map(|(name, value)| (&**name, Value::text(value)));
+    vec![Value::record(labels.collect())]
 }
 
 /// Evaluates an expression that must give true or false.
@@ -303,7 +365,10 @@ pub fn event_inputs(spec: &ObservationSpec) -> Inputs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::notify::sample_item;
+    use crate::notify::{
+        news::tests::{CHANGED_AT, finding},
+        sample_item,
+    };
 
     fn observation(severity: &str, event_type: &str) -> Item {
         sample_item(json!({ "/spec/severity": severity, "/spec/eventType": event_type }))
@@ -311,6 +376,97 @@ mod tests {
 
     fn rules(spec: serde_json::Value) -> Result<Rules, (&'static str, cel::SyntaxError)> {
         Rules::new(&serde_json::from_value(spec).unwrap())
+    }
+
+    fn told(spec: &serde_json::Value, stored: Item, member: &str) -> Option<Item> {
+        let rules = rules(spec.clone()).unwrap();
+        let news = stored.into_news(rules.only_new);
+        let (news, choice, _) = rules.choose_news(news, member, &BTreeMap::new());
+        (choice == Choice::Send).then_some(news)
+    }
+
+    #[test]
+    fn the_audience_brings_only_an_end_and_no_details() {
+        let webhook = json!({ "url": "https://a.test" });
+        let fixed = || finding("Fixed", Some(CHANGED_AT));
+        for (field, value) in [
+            ("minSeverity", "critical"),
+            ("when", "false"),
+            ("when", "namespaceLabels.team == 'shop'"),
+        ] {
+            let mut spec = json!({ "webhook": webhook, field: value });
+            let end = told(&spec, fixed(), "me").unwrap();
+            let sent = end.observation().unwrap().spec;
+            assert!(sent.details.is_empty() && sent.ended == Some(true));
+            assert_eq!(told(&spec, fixed(), "stranger"), None);
+            assert_eq!(told(&spec, finding("Open", Some(CHANGED_AT)), "me"), None);
+            assert_eq!(told(&spec, finding("Open", None), "me"), None);
+            spec["onlyNew"] = true.into();
+            assert_eq!(told(&spec, fixed(), "me"), None);
+        }
+        let selected = told(&json!({ "webhook": webhook }), fixed(), "stranger").unwrap();
+        assert!(!selected.observation().unwrap().spec.details.is_empty());
+    }
+
+    #[test]
+    fn own_bodies_and_keys_get_only_what_is_new_unless_they_ask() {
+        let secret = json!({ "name": "a" });
+        for (mut spec, by_default) in [
+            (
+                json!({ "webhook": { "secretRef": secret, "body": "event" } }),
+                true,
+            ),
+            (
+                json!({ "pagerDuty": { "secretRef": secret, "key": "'a'" } }),
+                true,
+            ),
+            (
+                json!({ "pagerDuty": { "secretRef": secret, "resolveIf": "true" } }),
+                false,
+            ),
+            (json!({ "slack": { "secretRef": secret } }), false),
+        ] {
+            assert_eq!(rules(spec.clone()).unwrap().only_new, by_default);
+            spec["onlyNew"] = (!by_default).into();
+            assert_eq!(rules(spec).unwrap().only_new, !by_default);
+        }
+    }
+
+    #[test]
+    fn evidence_resolves_a_findings_own_incident_whatever_resolve_if_says() {
+        for when in ["true", "!event.?ended.orValue(false)"] {
+            let pager = json!({ "secretRef": { "name": "a" }, "resolveIf": "false" });
+            let spec = json!({ "pagerDuty": pager, "when": when });
+            let rules = rules(spec.clone()).unwrap();
+            for state in ["Open", "Fixed", "Gone", "Accepted", "Replaced"] {
+                let news = told(&spec, finding(state, Some(CHANGED_AT)), "me").unwrap();
+                assert_eq!(rules.resolves(&news), state != "Open");
+                assert_eq!(rules.incident_key(&news, None), "team/test/7k2");
+            }
+            let unreported = finding("Unreported", Some(CHANGED_AT));
+            assert_eq!(told(&spec, unreported, "me"), None);
+        }
+    }
+
+    #[test]
+    fn an_alerts_key_depends_neither_on_its_lifecycle_nor_on_who_selects_its_end() {
+        let pager = json!({ "secretRef": { "name": "a" }, "resolveIf": "false" });
+        let spec = json!({ "pagerDuty": pager, "minSeverity": "critical" });
+        let rules = rules(spec.clone()).unwrap();
+        let beginning = sample_item(json!({ "/spec/ended": false }));
+        let end = sample_item(json!({
+            "/metadata/annotations": { "zen.io/audience": "me" }, "/spec/ended": true,
+            "/spec/lifecycle": finding("Resolved", None).spec.lifecycle,
+        }));
+        let late = sample_item(json!({
+            "/metadata/generation": 1, "/spec/severity": "critical", "/spec/ended": false,
+            "/spec/lifecycle": end.spec.lifecycle,
+        }));
+        assert_eq!(told(&spec, late, "me"), None);
+        let end = told(&spec, end, "me").unwrap();
+        assert!(rules.resolves(&end));
+        let [before, after] = [beginning, end].map(|it| rules.incident_key(&it, None));
+        assert_eq!(before, after);
     }
 
     #[test]

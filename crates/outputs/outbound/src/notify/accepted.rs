@@ -17,7 +17,7 @@ const ROTATE_EVERY: Duration = Duration::from_mins(10);
 /// Number of entries that triggers an early rotation, so that a busy Destination takes at most 4 MiB.
 const MAX_ENTRIES: usize = 50_000;
 
-/// Creation times in Unix milliseconds, by Observation UID, and by hash of an incident's key for its newest one.
+/// Times in Unix seconds, by the id of a creation or change, and by hash of an incident's key for its newest one.
 type Accepted = HashMap<Uuid, i64>;
 
 #[derive(Default)]
@@ -28,15 +28,15 @@ pub(super) struct AcceptedCache {
 }
 
 impl AcceptedCache {
-    /// Returns whether the receiver has accepted this Observation, or a newer one of the same PagerDuty `incident`.
+    /// Returns whether the receiver has accepted this message, or a newer one of the same PagerDuty `incident`.
     pub(super) fn contains(&self, item: &Item, incident: Option<&str>) -> bool {
-        let created_at = |key: Uuid| self.recent.get(&key).or_else(|| self.older.get(&key));
-        let is_accepted = created_at(id_of(item)).is_some();
-        let newest_of_incident = incident.map(hash_to_uuid).and_then(created_at);
-        is_accepted || newest_of_incident.is_some_and(|at| *at > item.created_millis())
+        let time_of = |key: Uuid| self.recent.get(&key).or_else(|| self.older.get(&key));
+        let is_accepted = time_of(id_of(item)).is_some();
+        let newest_of_incident = incident.map(hash_to_uuid).and_then(time_of);
+        is_accepted || newest_of_incident.is_some_and(|at| *at > second_of(item))
     }
 
-    /// Remembers an accepted Observation by its UID and its PagerDuty incident. Rotating the two maps expires entries.
+    /// Remembers an accepted message by its id and its PagerDuty incident. Rotating the two maps expires entries.
     pub(super) fn add(&mut self, item: &Item, incident: Option<&str>, now: Instant) {
         let rotated_at = *self.rotated_at.get_or_insert(now);
         if now.saturating_duration_since(rotated_at) >= ROTATE_EVERY
@@ -47,13 +47,17 @@ impl AcceptedCache {
         }
         let keys = [Some(id_of(item)), incident.map(hash_to_uuid)];
         let keys = keys.into_iter().flatten();
-        self.recent
-            .extend(keys.map(|key| (key, item.created_millis())));
+        self.recent.extend(keys.map(|key| (key, second_of(item))));
     }
 }
 
-/// The UID of a notice is no UUID.
+/// Creation times have whole seconds, so a change would look newer than a creation that follows it at once.
+fn second_of(item: &Item) -> i64 {
+    item.news_millis().div_euclid(1_000)
+}
+
+/// The id of a notice or a change is no UUID.
 fn id_of(item: &Item) -> Uuid {
-    let uid = &item.metadata.uid;
-    uid.parse().unwrap_or_else(|_| hash_to_uuid(uid))
+    let id = item.news_id();
+    id.parse().unwrap_or_else(|_| hash_to_uuid(&id))
 }

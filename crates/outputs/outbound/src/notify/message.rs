@@ -99,13 +99,12 @@ impl Target {
     }
 }
 
-/// Returns the id by which the receiver recognizes a repeated message: the Observation's UID, or a hash of all UIDs.
+/// Returns the id by which the receiver recognizes a repeated message: a new Observation's UID, or a hash of all ids.
+/// The id of a change has a full stop, which Standard Webhooks forbid in this header.
 fn message_id(content: &MessageContent) -> String {
-    let items = content.items.iter();
-    let uids: Vec<&str> = items.map(|item| &*item.metadata.uid).collect();
-    match uids.as_slice() {
-        [uid] => (*uid).to_owned(),
-        uids => hash_to_uuid(&uids.concat()).to_string(),
+    match content.items.as_slice() {
+        [item] if item.changed_at().is_none() => item.news_id(),
+        items => hash_to_uuid(&items.iter().map(Item::news_id).collect::<String>()).to_string(),
     }
 }
 

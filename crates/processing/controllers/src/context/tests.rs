@@ -69,12 +69,14 @@ impl ObservationRoom for Core {
 
 fn context_of(core: &Arc<Core>) -> Context {
     let never_called = kube::Config::new("http://127.0.0.1:0".parse().unwrap());
+    let client = ops::kube::client::from_config(never_called).unwrap();
     Context {
         ownership: Arc::clone(core) as _,
         observation_room: Arc::clone(core) as _,
         ingestors: Arc::default(),
         namespaces: Arc::default(),
-        client: ops::kube::client::from_config(never_called).unwrap(),
+        audience: Arc::new(Audience::new(client.clone(), Arc::default())),
+        client,
         status_writes: WriteLimit::default(),
         clock: Arc::new(SystemClock),
         pod_uid: "p".into(),

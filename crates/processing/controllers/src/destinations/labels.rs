@@ -10,9 +10,12 @@ use std::{
 
 use ::feed::{Failure as FeedFailure, Object, WatchEvent};
 use k8s_openapi::api::core::v1::Namespace;
+use kube::Client;
 use serde::Deserialize;
 
-use crate::{Context, conditions::ConditionState, rights, sources::ACCOUNT, watched};
+use crate::{
+    Context, conditions::ConditionState, ingestors::Namespaces, rights, sources::ACCOUNT, watched,
+};
 use api::{destination::DestinationReason, names::is_namespace, observation::Resource};
 use informer::InformerEvent;
 use ops::kube::{
@@ -26,7 +29,7 @@ const CHECK_EVERY: Duration = Duration::from_mins(1);
 /// A grant often follows its Destination by a moment.
 const CHECK_DENIAL_EVERY: Duration = Duration::from_secs(5);
 
-type Labels = Arc<BTreeMap<String, String>>;
+pub(super) type Labels = Arc<BTreeMap<String, String>>;
 
 pub(super) struct NamespaceLabels {
     /// Why the Destination waits. It is `None` only after a check has passed.
@@ -89,7 +92,7 @@ impl NamespaceLabels {
             }
             let read = match &self.obstacle {
                 Some(obstacle) => Err(obstacle.message.clone()),
-                None => read_labels(context, &name)
+                None => read_labels(&context.client, &context.namespaces, &name)
                     .await
                     .map_err(|it| format!("`when` needs namespaceLabels: {it}")),
             };
@@ -114,7 +117,9 @@ impl NamespaceLabels {
 fn observations_in(event: &InformerEvent) -> &[Object] {
     match event {
         InformerEvent::Answer(Answer::Listed(page, _)) => &page.objects,
-        InformerEvent::Change(WatchEvent::Added(object)) => std::slice::from_ref(object),
+        InformerEvent::Change(WatchEvent::Added(object) | WatchEvent::Modified(object)) => {
+            std::slice::from_ref(object)
+        }
         InformerEvent::Answer(_)
         | InformerEvent::Change(_)
         | InformerEvent::End
@@ -122,7 +127,6 @@ fn observations_in(event: &InformerEvent) -> &[Object] {
     }
 }
 
-/// A sender may have written any text there, and only a namespace's name may become part of a URL.
 fn resource_namespace(body: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Observation {
@@ -133,15 +137,28 @@ fn resource_namespace(body: &[u8]) -> Option<String> {
         resource: Option<Resource>,
     }
     let observation: Observation = serde_json::from_slice(body).ok()?;
-    observation
-        .spec
-        .resource?
-        .namespace
-        .filter(|it| is_namespace(it))
+    namespace_of(&observation.spec.resource?).map(str::to_owned)
 }
 
-async fn read_labels(context: &Context, name: &str) -> Result<Labels, Failure> {
-    if let Some(labels) = context.namespaces.labels(name) {
+/// Returns the namespace whose labels `when` sees: that of the resource, or the resource itself if it is one.
+pub(super) fn namespace_of(resource: &Resource) -> Option<&str> {
+    // Other groups have kinds of this name too.
+    let is_core = resource.api_version.as_deref().is_none_or(|it| it == "v1");
+    let name = if is_core && resource.kind.as_deref() == Some("Namespace") {
+        resource.name.as_ref().or(resource.namespace.as_ref())
+    } else {
+        resource.namespace.as_ref()
+    };
+    // A sender may have written any text there, and only a namespace's name may become part of a URL.
+    name.map(String::as_str).filter(|it| is_namespace(it))
+}
+
+pub(super) async fn read_labels(
+    client: &Client,
+    cache: &Namespaces,
+    name: &str,
+) -> Result<Labels, Failure> {
+    if let Some(labels) = cache.labels(name) {
         return Ok(labels);
     }
     let get = Call::new(
@@ -149,7 +166,7 @@ async fn read_labels(context: &Context, name: &str) -> Result<Labels, Failure> {
         format!("namespace {name}"),
         format!("/api/v1/namespaces/{name}"),
     );
-    match call::send_for::<Namespace>(&context.client, get).await {
+    match call::send_for::<Namespace>(client, get).await {
         Ok(namespace) => Ok(namespace.metadata.labels.unwrap_or_default().into()),
         Err(failure) if failure.cause.is_object_missing() => Ok(Labels::default()),
         Err(failure) => Err(failure),
@@ -169,4 +186,35 @@ fn obstacle(context: &Context, namespace: &str, failure: &Failure) -> ConditionS
         &rights::rule_yaml("", "namespaces", "list"),
     );
     ConditionState::not_ok(DestinationReason::Forbidden, grant)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_namespace_has_its_own_labels() {
+        for (resource, expected) in [
+            (
+                json!({ "kind": "Pod", "namespace": "a", "name": "b" }),
+                Some("a"),
+            ),
+            (json!({ "kind": "Node", "name": "b" }), None),
+            (json!({ "kind": "Namespace", "name": "b" }), Some("b")),
+            (
+                json!({ "apiVersion": "v1", "kind": "Namespace", "namespace": "a", "name": "b" }),
+                Some("b"),
+            ),
+            (
+                json!({ "apiVersion": "bus.test/v1", "kind": "Namespace", "namespace": "a", "name": "b" }),
+                Some("a"),
+            ),
+            (json!({ "kind": "Namespace", "name": "../b" }), None),
+        ] {
+            let body = json!({ "spec": { "resource": resource } }).to_string();
+            assert_eq!(resource_namespace(body.as_bytes()).as_deref(), expected);
+        }
+    }
 }

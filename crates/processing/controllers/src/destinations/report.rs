@@ -48,7 +48,10 @@ impl DestinationLoop {
         if self.next_status_check > now.instant {
             return Some(self.next_status_check);
         }
-        let state = self.state_with_obstacles(now);
+        let mut state = self.state_for_status();
+        if self.read_obstacle().is_some() {
+            state.behind_since.get_or_insert(now.wall);
+        }
         let metrics = &self.shared.metrics;
         // A suspension ends the alert, though the status remembers since when it fails.
         let behind_since = state.behind_since.filter(|_| self.destination.spec.enabled);
@@ -73,22 +76,29 @@ impl DestinationLoop {
         None
     }
 
-    /// Returns the state, with what keeps the loop from reading Observations as its condition.
-    fn state_with_obstacles(&self, now: Now) -> SendingState {
+    /// Returns the state with what only a status needs. `Ready` must never hide a missing right: audiences trust it.
+    fn state_for_status(&self) -> SendingState {
         let mut state = self.state.clone();
-        // `Stands`: the watch of Observations is stalled by an error.
-        if let FeedState::Stands(error) = self.informer.feed.state() {
-            state.behind_since.get_or_insert(now.wall);
-            state.ready = ConditionState::not_ok(
-                DestinationReason::SourceUnavailable,
-                source_error_message(&error),
-            );
-        }
-        if let Some(obstacle) = self.labels.as_ref().and_then(|it| it.obstacle.clone()) {
-            state.behind_since.get_or_insert(now.wall);
+        state.recent_news = self.recent.to_status(state.sent_up_to.recent_count);
+        if let Some(obstacle) = self.read_obstacle() {
             state.ready = obstacle;
         }
         state
+    }
+
+    /// Returns why no Observations are read. `Stands`: their watch is stalled by an error.
+    fn read_obstacle(&self) -> Option<ConditionState> {
+        let of_labels = self.labels.as_ref().and_then(|it| it.obstacle.clone());
+        of_labels.or_else(|| {
+            let FeedState::Stands(error) = self.informer.feed.state() else {
+                return None;
+            };
+            let why = source_error_message(&error);
+            Some(ConditionState::not_ok(
+                DestinationReason::SourceUnavailable,
+                why,
+            ))
+        })
     }
 
     pub(super) fn on_status_written(&mut self, written: Written) {
@@ -118,10 +128,9 @@ impl DestinationLoop {
     /// This write takes no turn in the core's limit: it can't be made up for later, and routine writes may fill the line
     /// for longer than a stop lasts.
     pub(super) async fn write_final_status(self, tenure: &Tenure) {
-        let now = self.context.now();
         let status = self
-            .state_with_obstacles(now)
-            .status(&self.destination, now.wall);
+            .state_for_status()
+            .status(&self.destination, self.context.now().wall);
         if self.destination.status.as_ref() == Some(&status) {
             return;
         }

@@ -11,6 +11,7 @@ use std::{
 use ::delivery::{
     Item, MessageContent, Outbox, Rules,
     answer::{Reply, Verdict, requested_delay, retry_delay, verdict},
+    audience,
 };
 use ::feed::{FeedState, SourceError};
 use futures::{FutureExt as _, future::BoxFuture};
@@ -23,6 +24,7 @@ use super::{
     memory::QueueShare,
     metrics::Name,
     outage::OutageReporter,
+    recent::RecentNews,
     report::StatusWrite,
     skipped::EventQuota,
     status::{SendingState, SentUpTo, ready_after_answer},
@@ -33,7 +35,7 @@ use crate::{
     Context,
     conditions::ConditionState,
     gateway_choice::{GatewaySelector, Purpose},
-    observations::WatchClock,
+    observations::{MAX_VISIBILITY_DELAY_MS, WatchClock},
 };
 use api::Destination;
 use api::destination::DestinationReason;
@@ -73,6 +75,8 @@ pub(super) struct DestinationLoop {
     pub(super) shared: SharedState,
     pub(super) uid: DestinationUid,
     pub(super) name: Name,
+    /// What stands for the Destination in an Observation's audience.
+    member: String,
     /// The Destination as it was last read or written.
     pub(super) destination: Destination,
     /// Rules for what to send. `None` if the Destination is disabled or its spec invalid; then nothing is sent.
@@ -82,6 +86,7 @@ pub(super) struct DestinationLoop {
     pub(super) state: SendingState,
     pub(super) informer: Informer,
     outbox: Outbox<SentUpTo>,
+    pub(super) recent: RecentNews,
     memory_share: QueueShare,
     pub(super) event_quota: EventQuota,
     gateways: GatewaySelector,
@@ -175,6 +180,8 @@ impl DestinationLoop {
             outages: OutageReporter::new(&destination),
             informer: informer.sharing(shared.watches.clone()),
             outbox,
+            recent: RecentNews::from_status(state.recent_news.as_deref(), context.clock.now()),
+            member: audience::member(&name[0], &name[1]),
             event_quota: EventQuota::new(now),
             memory_share: QueueShare::new(Arc::clone(&shared.queued_bytes)),
             gateways: GatewaySelector::new(uid.clone(), Purpose::Send, state.journal_id),
@@ -248,6 +255,8 @@ impl DestinationLoop {
     /// Copies the position up to which all Observations are sent from the outbox into the state for the status.
     fn update_progress(&mut self) {
         if let Some(sent_up_to) = self.outbox.take_progress() {
+            let cutoff = sent_up_to.newest_created_at.0 - MAX_VISIBILITY_DELAY_MS;
+            self.recent.forget_until(Millis(cutoff));
             self.state.sent_up_to = sent_up_to;
             self.is_ahead_of_position = false;
         }

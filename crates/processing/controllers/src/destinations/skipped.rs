@@ -50,9 +50,8 @@ impl DestinationLoop {
         let now = self.context.now();
         warn!(destination = %self.name.join("/"), observation, answer, "a receiver refuses an Observation, which is skipped");
         self.shared.metrics.refused.inc();
-        if self.event_quota.take(now.instant) {
-            self.create_event(format!("Observation {observation} is skipped: {answer}"));
-        }
+        let note = format!("Observation {observation} is skipped: {answer}");
+        self.create_event("ObservationSkipped", note);
         let count = self.state.refused.as_ref().map_or(0, |it| it.count);
         self.state.refused = Some(Refusals {
             count: count + 1,
@@ -62,14 +61,24 @@ impl DestinationLoop {
         });
     }
 
+    /// Reports an open Observation whose audience had no room for this Destination.
+    pub(super) fn record_full_audience(&mut self, observation: &str) {
+        let note = format!(
+            "too many Destinations select Observation {observation}, so this one hears of its end only if it selects that too; narrow the `when` of others"
+        );
+        self.create_event("AudienceFull", note);
+    }
+
     /// Creates the Event in a task of its own, so that a slow API server doesn't hold up later Observations.
-    fn create_event(&self, note: String) {
+    fn create_event(&mut self, reason: &'static str, note: String) {
         let context = &self.context;
+        if !self.event_quota.take(context.clock.instant()) {
+            return;
+        }
         let events = Events::new(context.client.clone(), context.pod_uid.clone());
         let destination = self.destination.clone();
         let creating = async move {
-            let (reason, action) = ("ObservationSkipped", "Send");
-            events.warn(&destination, reason, action, note).await;
+            events.warn(&destination, reason, "Send", note).await;
         };
         let tasks = &context.tasks;
         tasks.spawn_contained("engine: destination event", creating);

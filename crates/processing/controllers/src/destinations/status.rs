@@ -48,10 +48,12 @@ pub(super) struct SentUpTo {
     pub(super) progress: Progress,
     /// Creation time of the newest Observation that was read up to `progress`, or a later time that it covers.
     pub(super) newest_created_at: Millis,
+    /// How many messages this loop had added to its `RecentNews` by then.
+    pub(super) recent_count: usize,
 }
 
 impl SentUpTo {
-    /// Goes back, so that the stored Observations that were created `since` then are listed and sent again.
+    /// Goes back, so that the Observations that were created or changed `since` then are listed and sent again.
     fn rewind(&mut self, since: Millis, is_behind: bool) {
         // A list leaves out what was created up to `cutoff`. That must not be later than what is surely sent.
         let unsure_ms = if is_behind {
@@ -77,6 +79,8 @@ pub(super) struct SendingState {
     /// How to mend a read in `when` that may fail.
     pub(super) when_advice: Option<String>,
     pub(super) sent_up_to: SentUpTo,
+    /// The latest messages that `sent_up_to` covers, as in the status.
+    pub(super) recent_news: Option<String>,
     /// Value of `resendSince` that `sent_up_to` has obeyed. The status gets both in one write.
     resent_since: Option<String>,
     /// Journal of the gateway that sends to the Destination. The next loop continues with that gateway, which
@@ -130,7 +134,9 @@ impl SendingState {
         let mut sent_up_to = SentUpTo {
             progress,
             newest_created_at: newest.unwrap_or(created),
+            recent_count: 0,
         };
+        let mut recent_news = status.recent_news.clone();
         let mut when_failures = WhenFailures::from_status(&status);
         let resend_since = destination.spec.resend_since();
         if resend_since != status.resent_since.as_deref()
@@ -139,6 +145,7 @@ impl SendingState {
             sent_up_to.rewind(since, behind_since.is_some());
             // They are either chosen anew, or given up.
             when_failures.failed = None;
+            recent_news = None;
         }
         Self {
             receiver_fails: RECEIVER_FAILURES.contains(&&*ready.reason),
@@ -146,6 +153,7 @@ impl SendingState {
             stored_outage: behind_since,
             continued_outage: None,
             sent_up_to,
+            recent_news,
             resent_since: resend_since.map(str::to_owned),
             host: status.to,
             sent: status.sent,
@@ -238,6 +246,7 @@ impl SendingState {
                 )
             }),
             newest: Some(to_timestamp(self.sent_up_to.newest_created_at).to_string()),
+            recent_news: self.recent_news.clone(),
             resent_since: self.resent_since.clone(),
             owner: stored.and_then(|status| status.owner.clone()),
             conditions: standard_conditions(

@@ -4,7 +4,7 @@ use ::feed::{Progress, Scope};
 use kube::ResourceExt as _;
 
 use crate::{Context, observations, watched};
-use api::{Destination, observation::Severity};
+use api::Destination;
 use informer::Informer;
 use resources::objects::ObjectReader;
 
@@ -17,21 +17,8 @@ pub(super) fn new_informer(
 ) -> Informer {
     let spec = &destination.spec;
     let namespace = destination.namespace().unwrap_or_default();
-    let severities = [
-        (Severity::High, "high"),
-        (Severity::Medium, "medium"),
-        (Severity::Low, "low"),
-        (Severity::Info, "info"),
-    ];
-    // The API server filters by severity (greater means less severe), unless any Observation may resolve an incident.
-    let pager = spec.pager_duty.as_ref();
-    let needs_all_severities = pager.is_some_and(|pager| pager.resolve_if.is_some());
-    let exclusions: Vec<String> = severities
-        .iter()
-        .filter(|(severity, _)| !needs_all_severities && *severity > spec.min_severity)
-        .map(|(_, label)| format!("spec.severity!={label}"))
-        .collect();
-    let (client, fields) = (context.client.clone(), exclusions.join(","));
+    // No selector by severity: an end must come also if its severity is too low by now.
+    let (client, fields) = (context.client.clone(), String::new());
     if spec.all_namespaces {
         let users_to_impersonate = watched::cluster_users(context, &namespace);
         let objects = ObjectReader::new(

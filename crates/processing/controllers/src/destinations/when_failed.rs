@@ -55,8 +55,8 @@ impl WhenFailures {
         if failed.count == failed.announced {
             self.unannounced_since = Some(now);
         }
-        let created = Millis(item.created_millis());
-        let oldest = parse_time(&failed.since).map_or(created, |since| since.min(created));
+        let at = Millis(item.news_millis());
+        let oldest = parse_time(&failed.since).map_or(at, |since| since.min(at));
         failed.count += 1;
         failed.since = to_timestamp(oldest).to_string();
         failed.last = item.namespaced_name();

@@ -88,6 +88,18 @@ fn without_bare_links(text: &str) -> String {
     result
 }
 
+/// Joins lines into as few texts of at most `max_bytes` as their order allows. No line is cut.
+pub(super) fn join_within(lines: &[String], max_bytes: usize) -> Vec<String> {
+    let mut texts: Vec<String> = Vec::new();
+    for line in lines {
+        match texts.last_mut() {
+            Some(text) if text.len() + line.len() < max_bytes => text.extend(["\n", line]),
+            Some(_) | None => texts.push(line.clone()),
+        }
+    }
+    texts
+}
+
 /// Cuts a text to `max_bytes`. One that was cut ends in `…`.
 pub(super) fn truncate(text: &str, max_bytes: usize) -> String {
     if text.len() <= max_bytes {

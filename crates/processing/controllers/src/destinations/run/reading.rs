@@ -1,9 +1,9 @@
-//! Reads a Destination's Observations, and queues those that it selects, and the notice of those on which `when` fails.
+//! Reads a Destination's Observations, and queues the news that it is to hear, and the notice that `when` fails.
 
 use std::time::{Duration, Instant};
 
 use ::delivery::{Choice, Item, Rejection};
-use ::feed::{Now, Object, WatchPosition};
+use ::feed::{Now, Object, Version, WatchEvent, WatchPosition};
 use tracing::warn;
 
 use super::DestinationLoop;
@@ -17,9 +17,10 @@ use informer::InformerEvent;
 use resources::objects;
 
 impl DestinationLoop {
-    /// Passes a watch event or list page to the informer, queues the new Observations, and then queues a checkpoint
+    /// Passes a watch event or list page to the informer, queues the news in it, and then queues a checkpoint
     /// with the position (`place`) after them. The position is `Within` a list, or `After` a watched version.
-    pub(super) async fn on_informer_event(&mut self, mut event: InformerEvent) {
+    pub(super) async fn on_informer_event(&mut self, event: InformerEvent) {
+        let mut event = self.keep_news(event);
         if let Some(labels) = &mut self.labels {
             event = labels.read_for(&self.context, event).await;
         }
@@ -30,21 +31,27 @@ impl DestinationLoop {
             self.watermark_before_list
                 .get_or_insert(self.created_watermark);
         }
-        let event = observations::ignore_updates(event);
         let is_bookmark = observations::is_bookmark(&event);
         self.informer.take(event, now, rand::random());
         let first_page_version = match &self.informer.feed.progress().place {
             Some(WatchPosition::Within(list)) => list.first,
             Some(WatchPosition::After(_)) | None => None,
         };
-        if let Some(mut objects) = self.informer.feed.take_batch() {
-            // A list is in the order of names, in which the end of an alert may come before the alert.
-            objects.sort_by_key(|object| object.version);
-            for object in objects {
+        if let Some(objects) = self.informer.feed.take_batch() {
+            for (item, version) in self.parse_in_order(objects) {
+                let news = item.into_news(self.destination.spec.sends_only_new());
+                // A list also has old Observations that were only updated. They were handled before.
+                if is_from_list && self.is_old(&news) {
+                    continue;
+                }
                 // A later page may have objects newer than the first page. Others of that age come only with the watch.
-                let is_ahead_of_list =
-                    first_page_version.is_some_and(|version| object.version > version);
-                self.enqueue(object, is_from_list, is_ahead_of_list);
+                if first_page_version.is_none_or(|first| version <= first) {
+                    let created_at = Millis(news.created_millis());
+                    self.created_watermark = self.created_watermark.max(created_at);
+                }
+                if !self.is_recent(&news) {
+                    self.enqueue(news, (!is_from_list).then_some(version));
+                }
             }
             let oversized_count = 0;
             self.informer.feed.acknowledge_batch(now, oversized_count);
@@ -60,54 +67,84 @@ impl DestinationLoop {
         self.outbox.push_checkpoint(SentUpTo {
             progress,
             newest_created_at: self.watermark_before_list.unwrap_or(self.created_watermark),
+            recent_count: self.recent.added(),
         });
         self.update_progress();
     }
 
-    /// Queues an Observation that the Destination's rules select, or counts it as refused if it can't be sent. Advances
-    /// `created_watermark`, the creation time up to which all Observations were read, unless this one
-    /// `is_ahead_of_list`: it is newer than the list's first page, so that older ones may still come with the watch.
-    fn enqueue(&mut self, object: Object, is_from_list: bool, is_ahead_of_list: bool) {
-        let item = match Item::parse(object.body) {
-            Ok(item) => item,
-            Err(error) => {
-                warn!(destination = %self.name.join("/"), %error, "an Observation can't be read, and isn't sent");
-                return;
-            }
+    /// Turns the update of an Observation into a bookmark, unless it is news. Most are renewals, which need no labels.
+    fn keep_news(&self, event: InformerEvent) -> InformerEvent {
+        let InformerEvent::Change(WatchEvent::Modified(object)) = &event else {
+            return event;
         };
-        let created_at = Millis(item.created_millis());
-        // Unlike the watch, a list also has old Observations that were only updated. They were handled before.
-        let cutoff = self.watermark_before_list.map_or(0, |newest| newest.0);
-        let cutoff = cutoff - MAX_VISIBILITY_DELAY_MS;
-        if is_from_list && created_at.0 <= cutoff {
-            return;
+        let is_news = !self.destination.spec.sends_only_new()
+            && Item::parse(object.body.clone()).is_ok_and(|it| {
+                it.changed_at().is_some() && !self.is_old(&it) && !self.is_recent(&it)
+            });
+        if is_news {
+            return event;
         }
-        if !is_ahead_of_list {
-            self.created_watermark = self.created_watermark.max(created_at);
-        }
+        InformerEvent::Change(WatchEvent::Bookmark(object.version))
+    }
+
+    /// Returns whether a creation or change is so far behind the watermark that it must have been read before.
+    fn is_old(&self, news: &Item) -> bool {
+        let watermark = self.watermark_before_list.unwrap_or(self.created_watermark);
+        news.news_millis() <= watermark.0 - MAX_VISIBILITY_DELAY_MS
+    }
+
+    fn is_recent(&self, news: &Item) -> bool {
+        news.spec.lifecycle.is_some() && self.recent.contains(&news.news_id())
+    }
+
+    /// Returns the Observations with their versions, in the order of their news. A list is in the order of names, in
+    /// which an alert's end may come before its beginning. Versions don't tell either: the end updates the beginning.
+    fn parse_in_order(&self, objects: Vec<Object>) -> Vec<(Item, Version)> {
+        let parsed = objects.into_iter().filter_map(|object| {
+            let item = Item::parse(object.body).inspect_err(|error| {
+                warn!(destination = %self.name.join("/"), %error, "an Observation can't be read, and isn't sent");
+            });
+            Some((item.ok()?, object.version))
+        });
+        let mut items: Vec<_> = parsed.collect();
+        items.sort_by_key(|(item, version)| {
+            let second = item.news_millis().div_euclid(1_000);
+            (second, !item.has_untold_end(), *version)
+        });
+        items
+    }
+
+    /// Queues news that the Destination is to hear, or counts it as refused if it can't be sent. `version` is its place
+    /// in the watch; `None`: it comes from a list.
+    fn enqueue(&mut self, news: Item, version: Option<Version>) {
         let Some(rules) = &self.rules else { return };
         let labels = self
             .labels
             .as_ref()
-            .and_then(|it| it.of_observation(&item.body));
-        let (choice, cel_error) = rules.choose(&item, &labels.unwrap_or_default());
+            .and_then(|it| it.of_observation(&news.body));
+        let (news, choice, cel_error) =
+            rules.choose_news(news, &self.member, &labels.unwrap_or_default());
         if cel_error.is_some() {
             self.state.expression_error = cel_error;
         }
-        let refusal = feedback::refusal(&item, &self.destination, &self.context.ingestors);
+        let at = Millis(news.news_millis());
+        if choice != Choice::Skip && news.spec.lifecycle.is_some() {
+            self.recent.add(&news.news_id(), at);
+        }
+        let refusal = feedback::refusal(&news, &self.destination, &self.context.ingestors);
         let refusal = refusal.filter(|_| choice == Choice::Send);
         match refusal.unwrap_or(choice) {
             Choice::Send => {
-                self.state.note_unsent(created_at);
-                self.outbox.push_at(item, self.context.clock.instant());
+                if news.lacks_room_for(&self.member) {
+                    self.record_full_audience(&news.namespaced_name());
+                }
+                self.state.note_unsent(at);
+                self.outbox.push_at(news, self.context.clock.instant());
             }
             Choice::Skip => {}
-            Choice::WhenFailed(error) => {
-                let version = (!is_from_list).then_some(object.version);
-                self.record_when_failed(&item, version, &error);
-            }
+            Choice::WhenFailed(error) => self.record_when_failed(&news, version, &error),
             Choice::Refuse(answer) => self.record_skipped(Rejection {
-                observation: item.namespaced_name(),
+                observation: news.namespaced_name(),
                 answer,
             }),
         }

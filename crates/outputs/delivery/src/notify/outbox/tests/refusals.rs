@@ -59,6 +59,33 @@ fn exactly_the_failing_observations_are_skipped() {
 }
 
 #[test]
+fn refused_ends_that_nothing_selects_block_nothing() {
+    let ends: Vec<u32> = (2..=200).collect();
+    for (batch, first_status, last) in [(1, 200, 201), (10, 200, 201), (1, 400, 201), (1, 400, 200)]
+    {
+        let mut bench = bench_with(batch, 1);
+        for number in &ends {
+            let end = item(&number.to_string(), "info").into_unselected_end(false);
+            bench.outbox.push(end);
+            bench.outbox.push_checkpoint(*number);
+        }
+        bench.put(201..=last);
+        let outage = bench.run(HOUR, |_| 429);
+        assert!(outage.skipped.is_empty());
+        let status_of = |number| match number {
+            1 => first_status,
+            201 => 200,
+            _ => 400,
+        };
+        let mut results = bench.run(120, status_of);
+        results.skipped.retain(|number| *number != 1);
+        assert_eq!(results.skipped, ends);
+        assert_eq!(results.accepted.contains(&201), last == 201);
+        assert_eq!(bench.outbox.take_progress(), (last == 201).then_some(201));
+    }
+}
+
+#[test]
 fn outage_skips_nothing_and_keeps_the_order() {
     for (batch, status) in [(1, 400), (1, 429), (1, 503), (10, 400), (10, 500)] {
         let mut bench = bench_with(batch, 100);
