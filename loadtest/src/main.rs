@@ -60,6 +60,9 @@ struct Cli {
     /// Events in the larger history of the row search; the smaller one has a tenth
     #[arg(long, default_value_t = 2_000_000, value_parser = clap::value_parser!(u64).range(20_000..))]
     search_events: u64,
+    /// Findings in the row open-findings, rounded down to reports of 50
+    #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(50..=900_000))]
+    open_findings: u64,
     /// Length of the phases of the rows real-day* and webhooks-*, in percent; short ones miss checkpoints
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     day_percent: u64,
@@ -180,6 +183,7 @@ async fn run(cli: &Cli) -> Result<bool> {
         store_events: cli.store_events,
         store_mib: cli.store_mib,
         search_events: cli.search_events,
+        open_findings: cli.open_findings,
         day_percent: cli.day_percent,
         day_interval_ms: cli.day_interval_ms,
     };

@@ -50,6 +50,8 @@ pub(crate) struct Bench {
     pub(crate) store_mib: u64,
     /// Number of events in the larger history that is searched.
     pub(crate) search_events: u64,
+    /// Number of findings among which an alert's end is timed.
+    pub(crate) open_findings: u64,
     /// Length of a real day's phases, in percent of the usual one.
     pub(crate) day_percent: u64,
     /// The gateways' `--store-interval` on a real day.

@@ -10,6 +10,7 @@ mod gateways;
 mod ingestors;
 mod neighbours;
 mod objects;
+mod open_findings;
 mod peers;
 mod sources;
 mod verification;
@@ -73,6 +74,8 @@ pub(crate) enum Row {
     Sources,
     /// A core's memory and writes for 100,000 findings that don't change
     Findings,
+    /// A core's memory with 100,000 open findings, and the time from an alert's end to its message among them
+    OpenFindings,
     /// A core's memory for the values of `onChangeOf` of 10,000 Deployments
     Changes,
     /// Forwarding: CPU and events a second beside nginx, which must be installed; latency; memory
@@ -142,6 +145,7 @@ impl Row {
             Self::Neighbours => neighbours::measure(bench, results).await,
             Self::Sources => sources::measure(bench, results).await,
             Self::Findings => results.add([findings::measure(bench).await?]),
+            Self::OpenFindings => results.add(Box::pin(open_findings::measure(bench)).await?),
             Self::Changes => results.add([changes::measure(bench).await?]),
             Self::Forward => forward::measure(bench, results).await,
             Self::Init => results.add([forward::init::measure(bench).await?]),

@@ -14,7 +14,7 @@ use crate::rig::{Api, Bench, Rig};
 
 const CONFIGMAPS: Kind = ("v1", "configmaps");
 const REPORTS: u64 = 2_000;
-const FINDINGS_EACH: u64 = 50;
+pub(super) const FINDINGS_EACH: u64 = 50;
 
 /// Covers the lists of the task that marks, and twice the time after which it would.
 const WATCH_FOR: Duration = Duration::from_secs(40);
@@ -23,21 +23,8 @@ pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
     let rig = bench
         .start_with(Api::Embedded, 2, "--max-observations=1000000")
         .await?;
-    for report in 0..REPORTS {
-        let data: Value = (0..FINDINGS_EACH)
-            .map(|number| (format!("CVE-2026-{number}"), "high"))
-            .collect();
-        let object = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": format!("workload-{report}") }, "data": data });
-        rig.load.create(CONFIGMAPS, &object).await?;
-    }
-    let memory = || {
-        rig.node
-            .children()
-            .into_iter()
-            .map(|core| memory_of(core).current)
-            .sum::<u64>()
-    };
-    let before = memory();
+    create_reports(&rig, REPORTS).await?;
+    let before = memory_of_cores(&rig);
     let uid = text(
         &rig.load.create(INGESTORS, &scanner()).await?,
         "/metadata/uid",
@@ -63,7 +50,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
         WATCH_FOR.as_secs()
     );
     let writes = get(&rig, &watch).await?.lines().count();
-    let grown = memory().saturating_sub(before) >> 20;
+    let grown = memory_of_cores(&rig).saturating_sub(before) >> 20;
     Ok(Measured {
         row: "findings".to_owned(),
         what: format!("{total} findings of {REPORTS} watched reports that don't change"),
@@ -72,6 +59,23 @@ pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
         met: Some(grown <= 64 && writes == 0),
         details: Vec::new(),
     })
+}
+
+pub(super) async fn create_reports(rig: &Rig, count: u64) -> Result<()> {
+    for report in 0..count {
+        let data: Value = (0..FINDINGS_EACH)
+            .map(|number| (format!("CVE-2026-{number}"), "high"))
+            .collect();
+        let object = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": format!("workload-{report}") }, "data": data });
+        rig.load.create(CONFIGMAPS, &object).await?;
+    }
+    Ok(())
+}
+
+/// Returns the resident bytes of all cores together, since any of them may own the Ingestor.
+pub(super) fn memory_of_cores(rig: &Rig) -> u64 {
+    let cores = rig.node.children().into_iter();
+    cores.map(|core| memory_of(core).current).sum()
 }
 
 async fn get(rig: &Rig, query: &str) -> Result<String> {
@@ -84,7 +88,7 @@ async fn get(rig: &Rig, query: &str) -> Result<String> {
         .attempt("read the Observations")
 }
 
-fn scanner() -> Value {
+pub(super) fn scanner() -> Value {
     json!({
         "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "metadata": { "name": "scanner" },
         "spec": {
@@ -93,9 +97,15 @@ fn scanner() -> Value {
             "normalize": {
                 "category": { "value": "security" }, "severity": { "value": "high" },
                 "eventType": { "value": "vulnerability" }, "details": { "id": { "expression": "item" } },
-                "resource": { "name": { "expression": "body.metadata.name" } },
+                "resource": {
+                    "kind": { "value": "Deployment" }, "namespace": { "expression": "body.metadata.namespace" },
+                    "name": { "expression": "body.metadata.name" },
+                },
             },
-            "dedup": { "strategy": "fingerprint", "fields": ["resource", "details.id"], "untilAbsentFor": "48h" },
+            "dedup": {
+                "strategy": "fingerprint", "fields": ["resource", "details.id"], "untilAbsentFor": "48h",
+                "scope": "body.metadata.name", "updateOn": ["severity"],
+            },
             "output": { "observation": { "maxPerMinute": null } },
         },
     })
