@@ -21,6 +21,31 @@ spec:
   when: namespaceLabels.?team.orValue('') == 'shop'
 EOF"#;
 
+/// The API server keeps whole seconds, and none for `scale`. So each other change has a manager of its own.
+const FURTHER_CHANGES: &str = r#"kubectl -n cart scale deployment api --replicas=4
+kubectl -n cart label deployment api noise=1
+kubectl -n cart set env deployment/api PASSWORD=hunter2
+kubectl -n cart patch deployment api --type=json -p '[{"op":"remove","path":"/spec/template/spec/containers/0/env"}]'
+echo '{"apiVersion":"apps/v1","kind":"Deployment","metadata":{"name":"api"},"spec":{"replicas":5}}' |
+  kubectl -n cart apply --server-side --force-conflicts --field-manager=kustomize-controller -f -
+kubectl -n cart delete deployment api"#;
+
+const LIST_MANAGERS: &str = r#"kubectl -n changes get observations \
+  -o jsonpath='{range .items[*]}{.spec.eventType} {.spec.details.summary} <{.spec.details.manager}>{"\n"}{end}'"#;
+
+const MANAGERS: [&str; 10] = [
+    "deployment_changed env[api]: changed <>",
+    "deployment_changed env[api]: changed <kubectl-set>",
+    "deployment_changed image[nginx]: nginx:1.27 → nginx:1.28 <kubectl-set>",
+    "deployment_changed image[nginx]: nginx:1.28 → nginx:1.29 <second>",
+    "deployment_changed replicas: 1 → 3 <kubectl>",
+    "deployment_changed replicas: 3 → 4 <kubectl>",
+    "deployment_changed replicas: 4 → 5 <kustomize-controller>",
+    "deployment_created api:1 <kubectl-create>",
+    "deployment_created nginx:1.27 <kubectl-create>",
+    "deployment_deleted api:1 <>",
+];
+
 fn slack() -> Recorder {
     Recorder::start(None, |_| ()).unwrap()
 }
@@ -102,9 +127,10 @@ async fn the_guide_leads_to_one_message_for_each_change_and_leaves_nothing() {
             r#"kubectl -n changes patch deployment web --subresource=status --type=merge -p '{{"status":{{"observedGeneration":{count}}}}}'"#
         ));
     }
-    eventually("Slack has the change", async || !titles(&all).is_empty()).await;
-    let first = titles(&all).remove(0);
-    assert_contains(&page, first.strip_prefix("staging: ").unwrap());
+    eventually("Slack has both", async || titles(&all).len() >= 2).await;
+    for title in titles(&all) {
+        assert_contains(&page, title.strip_prefix("staging: ").unwrap());
+    }
 
     // The owner dies, and the next change comes before another core has taken over.
     let owner =
@@ -119,7 +145,7 @@ async fn the_guide_leads_to_one_message_for_each_change_and_leaves_nothing() {
         Signal::KILL,
     )
     .unwrap();
-    run("kubectl -n changes set image deployment/web nginx=nginx:1.29");
+    run("kubectl -n changes set image deployment/web nginx=nginx:1.29 --field-manager=second");
     let told = |slack, text| titles(slack).iter().filter(|it| it.contains(text)).count();
     eventually("the next owner knows the old image", async || {
         told(&all, "1.28 → nginx:1.29") > 0
@@ -141,17 +167,28 @@ async fn the_guide_leads_to_one_message_for_each_change_and_leaves_nothing() {
     .await;
     assert!(titles(&shop).is_empty());
     run(&format!("{ready} | kubectl apply -f -"));
-    eventually("the team is told", async || !titles(&shop).is_empty()).await;
+    eventually("the team is told", async || titles(&shop).len() >= 2).await;
+    let mut of_team = titles(&shop);
+    of_team.sort();
     assert_eq!(
-        titles(&shop),
-        ["staging: [info] deployment_changed: replicas: 1 → 3 (Deployment cart/api)"]
+        of_team,
+        [
+            "staging: [info] deployment_changed: replicas: 1 → 3 (Deployment cart/api)",
+            "staging: [info] deployment_created: api:1 (Deployment cart/api)"
+        ]
     );
-    assert_eq!(
-        run("kubectl -n changes get observations -o name")
-            .lines()
-            .count(),
-        3
-    );
+
+    run(FURTHER_CHANGES);
+    let managers = || run(LIST_MANAGERS);
+    eventually("the deletion is told", async || {
+        managers().contains("deleted")
+    })
+    .await;
+    let managers = managers();
+    let mut managers: Vec<_> = managers.lines().collect();
+    managers.sort_unstable();
+    assert_eq!(managers, MANAGERS);
+    assert!(!run("kubectl -n changes get observations -o json").contains("hunter2"));
 
     dev.stop().await;
     run(remove);

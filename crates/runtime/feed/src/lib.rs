@@ -26,7 +26,7 @@ pub mod tails;
 
 pub use ask::{ApiRequest, Failure, FeedState, KindDiscovery, SourceError};
 pub use feed::{Feed, MAX_BATCH_BYTES, MAX_BATCH_OBJECTS, MAX_PAGE_BYTES, WATCH_TIMEOUT};
-pub use object::{Object, Page, Unreadable, WatchEvent};
+pub use object::{Manager, Object, Page, Unreadable, WatchEvent};
 pub use position::{
     FeedSettings, Gap, GapCause, Initial, ListPosition, Now, Progress, Scope, WatchPosition,
 };

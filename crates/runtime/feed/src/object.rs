@@ -1,4 +1,4 @@
-//! Parses lists and watches. An object's JSON loses only `metadata.managedFields`, often half of it and of no use.
+//! Parses lists and watches. An object's JSON loses only `metadata.managedFields`, which is often half of it.
 
 use std::fmt;
 
@@ -25,9 +25,29 @@ pub struct Object {
     pub body: Bytes,
     /// True if the object was deleted; `body` is then its last state before that.
     pub gone: bool,
+    pub managers: Box<[Manager]>,
+}
+
+/// An entry of an object's `managedFields`, without the fields that it owns. What the entry lacks is empty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Deserialize)]
+#[serde(default)]
+pub struct Manager {
+    #[serde(rename = "manager")]
+    pub name: Box<str>,
+    pub subresource: Box<str>,
+    /// The second in which it last changed a field.
+    pub time: Option<Box<str>>,
 }
 
 impl Object {
+    /// Returns about how much memory its body and its managers take.
+    pub(crate) fn bytes(&self) -> usize {
+        let texts = self.managers.iter().map(|it| {
+            it.name.len() + it.subresource.len() + it.time.as_deref().map_or(0, str::len)
+        });
+        self.body.len() + size_of_val(&*self.managers) + texts.sum::<usize>()
+    }
+
     /// Returns the id of the event that this version, or the deletion, of the object becomes.
     #[must_use]
     pub fn id(&self) -> String {
@@ -115,6 +135,14 @@ struct WireMeta {
     name: Option<String>,
     uid: Option<Box<str>>,
     resource_version: Option<String>,
+    #[serde(default, deserialize_with = "managers")]
+    managed_fields: Box<[Manager]>,
+}
+
+/// Malformed entries, which only an aggregated API could send, cost the managers' names and not the object.
+fn managers<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Box<[Manager]>, D::Error> {
+    let entries = <&RawValue>::deserialize(deserializer)?;
+    Ok(serde_json::from_str(entries.get()).unwrap_or_default())
 }
 
 #[derive(Deserialize)]
@@ -195,8 +223,8 @@ pub fn parse_watch_event(line: &[u8]) -> Result<WatchEvent, Unreadable> {
     })
 }
 
-/// Parses an object of a list or a watch, and drops its `managedFields`. The items of a list may lack `apiVersion` and
-/// `kind`, so `list_fields` has the list's values, which are added where they are missing.
+/// Parses an object of a list or a watch, and takes `managedFields` out of its body. The items of a list may lack
+/// `apiVersion` and `kind`, so `list_fields` has the list's values, which are added where they are missing.
 fn parse_object(
     raw: &RawValue,
     list_fields: &[(&str, Option<&str>)],
@@ -228,6 +256,7 @@ fn parse_object(
             None => name.into(),
         },
         gone: false,
+        managers: meta.managed_fields,
         uid: meta.uid.ok_or(Unreadable::NoUid)?,
         version: parse_version(meta.resource_version.unwrap_or_default())?,
         // Frees the capacity left over from `managedFields`, since the object may wait in memory for the journal.
@@ -303,6 +332,34 @@ mod tests {
         assert_eq!((&*first.key, &*first.id()), ("n/a", "object/u1/7"));
         assert_eq!((&*second.key, &*second.id()), ("", "object/u2/8"));
         assert_eq!(parsed(second)["kind"], "Other");
+    }
+
+    #[test]
+    fn managers_are_handed_over_and_never_cost_the_object() {
+        let managers = |entries: Value| {
+            let metadata = json!({ "uid": "u", "resourceVersion": "9", "managedFields": entries });
+            let list = json!({ "metadata": { "resourceVersion": "9" }, "items": [{ "metadata": metadata }] });
+            let mut page = parse_page(list.to_string().as_bytes()).unwrap();
+            page.objects.remove(0).managers.into_vec()
+        };
+        let time = "2026-11-23T09:00:00Z";
+        let entries = json!([
+            { "manager": "helm", "operation": "Apply", "time": time, "fieldsV1": { "f:spec": {} } },
+            { "manager": "kubectl", "subresource": "scale", "time": null },
+        ]);
+        let manager = |name: &str, subresource: &str, time: Option<&str>| Manager {
+            name: name.into(),
+            subresource: subresource.into(),
+            time: time.map(Into::into),
+        };
+        let expected = [
+            manager("helm", "", Some(time)),
+            manager("kubectl", "scale", None),
+        ];
+        assert_eq!(managers(entries), expected);
+        for malformed in [json!(null), json!("x"), json!([{ "manager": 1 }])] {
+            assert_eq!(managers(malformed), []);
+        }
     }
 
     #[test]

@@ -8,7 +8,10 @@
     count: 1
     details:
       id: demo/web
-      summary: "image: shop/web:1.0 → shop/web:1.1"
+      images:
+      - shop/web:1.1
+      manager: kubectl-set
+      summary: "image[web]: …/web:1.0 → …/web:1.1"
     detectedAt: "2026-11-23T10:00:05Z"
     eventType: deployment_changed
     resource:

@@ -52,7 +52,7 @@ pub struct Informer {
     /// Whether an event is also made when an object is deleted or stops matching the selectors. `body` is then the object's last state, and `headers.change` is `deleted`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deletions: bool,
-    /// Up to eight names, each with a CEL expression over `body`. An update is then an event only if one of their values differs. `headers.change` is `created`, `updated` or `unknown`, and an update's `headers.changes` reads like `image: a → b`.
+    /// Up to eight names, each with a CEL expression over `body`. An update is then an event only if one of their values differs. `headers.change` is `created`, `updated` or `unknown`, and an update's `headers.changes` reads like `replicas: 2 → 3`. A name that ends in `.*` takes a list of `[key, value]` pairs, each compared alone: `image[web]: a → b`. `headers.manager` names the field manager that made the change, if that is known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "on_change_of")]
     pub on_change_of: BTreeMap<String, String>,
@@ -66,8 +66,8 @@ fn on_change_of(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
         "type": "object", "maxProperties": MAX_COMPARED_VALUES,
         "additionalProperties": { "type": "string", "minLength": 1, "maxLength": EXPRESSION },
         "x-kubernetes-validations": [rule(
-            "self.all(name, name.matches('^[A-Za-z0-9_.-]{1,63}$'))",
-            "names must be up to 63 letters, digits, `_`, `.` and `-`",
+            "self.all(name, name.matches('^[A-Za-z0-9_.-]{1,63}([.][*])?$'))",
+            "names must be up to 63 letters, digits, `_`, `.` and `-`, and may end in `.*`",
         )],
     })
 }

@@ -107,7 +107,7 @@ impl<'a> ClusterSource<'a> {
         match (self, name) {
             (_, "content-type") | (Self::Lines(_), "pod" | "container" | "time" | "cut") => None,
             (Self::Objects(informer), "change") if informer.deletions => None,
-            (Self::Objects(informer), "change" | "changes")
+            (Self::Objects(informer), "change" | "changes" | "manager")
                 if !informer.on_change_of.is_empty() =>
             {
                 None
@@ -116,9 +116,9 @@ impl<'a> ClusterSource<'a> {
                 "headers.change comes with source.informer.deletions or onChangeOf alone"
                     .to_owned(),
             ),
-            (Self::Objects(_), "changes") => {
-                Some("headers.changes comes with source.informer.onChangeOf alone".to_owned())
-            }
+            (Self::Objects(_), "changes" | "manager") => Some(format!(
+                "headers.{name} comes with source.informer.onChangeOf alone"
+            )),
             _ => Some(format!(
                 "what comes from inside the cluster has no header {name}"
             )),

@@ -3,29 +3,38 @@
 //! The values are those at the source's committed position: a batch's count only once the journal has it.
 
 mod baseline;
+mod managers;
 mod memory;
 
 use std::collections::HashMap;
 
-use self::memory::Share;
 pub(super) use self::{baseline::read_baseline, memory::Memory};
+use self::{managers::Stamps, memory::Share};
 use crate::conditions::ConditionState;
 use api::{Ingestor, condition::Reason, ingestor::Initial};
-use decide::changes::{CHANGE_HEADER, CHANGES_HEADER, ChangeExpressions, Values};
+use decide::changes::{CHANGE_HEADER, CHANGES_HEADER, ChangeExpressions, MANAGER_HEADER, Values};
 use decide::pipeline::CompileError;
 use feed::{Object, Page, Version};
 
-/// Memory for an object beside its values: its UID, and its place in a table that is half full.
-const ENTRY_BYTES: usize = 176;
+/// Memory for an object beside its values and stamps: its UID, and its place in a table that is half full.
+const ENTRY_BYTES: usize = 48 + 2 * size_of::<(Box<str>, Entry)>();
 
 pub(super) type Headers = Vec<(Box<str>, Box<str>)>;
 
 struct Entry {
     values: Values,
+    /// `None`: versions may have been missed since, and the manager of the next one needn't have made its changes.
+    stamps: Option<Stamps>,
     /// The version that they are of, if that is past the source's position. What it replaced is then unknown.
     ahead_at: Option<Version>,
     has_error: bool,
     is_listed: bool,
+}
+
+impl Entry {
+    fn bytes(&self) -> usize {
+        ENTRY_BYTES + self.values.bytes() + self.stamps.as_ref().map_or(0, Stamps::bytes)
+    }
 }
 
 pub(super) struct Changes {
@@ -87,6 +96,7 @@ impl Changes {
         }
         Entry {
             values,
+            stamps: Some(Stamps::of(object)),
             ahead_at,
             has_error,
             is_listed: true,
@@ -95,11 +105,11 @@ impl Changes {
 
     fn store(&mut self, uid: Box<str>, entry: Option<Entry>) {
         if let Some(old) = self.entries.remove(&uid) {
-            self.share.free(ENTRY_BYTES + old.values.bytes());
+            self.share.free(old.bytes());
             self.failing_objects -= usize::from(old.has_error);
         }
         let Some(entry) = entry else { return };
-        if self.share.take(ENTRY_BYTES + entry.values.bytes()) {
+        if self.share.take(entry.bytes()) {
             self.failing_objects += usize::from(entry.has_error);
             self.entries.insert(uid, entry);
         } else {
@@ -130,6 +140,10 @@ impl Changes {
 
     fn compare(&mut self, object: &Object) -> Option<Headers> {
         let change = |kind: &str| vec![(CHANGE_HEADER.into(), kind.into())];
+        let manager = |before: Option<&Stamps>| {
+            let name = before.and_then(|it| it.writer_of(object));
+            Headers::from_iter(name.map(|it| (MANAGER_HEADER.into(), it.into())))
+        };
         if object.gone {
             self.pending.insert(object.uid.clone(), None);
             return Some(Vec::new());
@@ -145,16 +159,11 @@ impl Changes {
             Some(old) if old.values == new.values => None,
             Some(old) => {
                 let text = self.expressions.describe(&old.values, &new.values);
-                Some(
-                    [
-                        change("updated"),
-                        vec![(CHANGES_HEADER.into(), text.into())],
-                    ]
-                    .concat(),
-                )
+                let changes = vec![(CHANGES_HEADER.into(), text.into())];
+                Some([manager(old.stamps.as_ref()), change("updated"), changes].concat())
             }
             None if self.lacks_values => Some(change("unknown")),
-            None => Some(change("created")),
+            None => Some([manager(Some(&Stamps::default())), change("created")].concat()),
         };
         self.pending.insert(object.uid.clone(), Some(new));
         headers
@@ -193,8 +202,15 @@ impl Changes {
                 .for_each(|it| it.is_listed = false);
         }
         for object in &page.objects {
+            let is_stale = |stamps: &mut Stamps| *stamps != Stamps::of(object);
             if let Some(entry) = self.entries.get_mut(&object.uid) {
                 entry.is_listed = true;
+                if let Some(stale) = entry.stamps.take_if(is_stale) {
+                    self.share.free(stale.bytes());
+                }
+            }
+            if let Some(Some(entry)) = self.pending.get_mut(&object.uid) {
+                entry.stamps.take_if(is_stale);
             }
         }
         if page.next.is_none() && std::mem::take(&mut self.is_listing) {

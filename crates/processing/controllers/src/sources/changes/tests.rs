@@ -22,6 +22,7 @@ fn object(uid: &str, version: Version, color: &str) -> Object {
         version,
         body: body.to_string().into(),
         gone: false,
+        managers: Box::default(),
     }
 }
 
@@ -110,4 +111,88 @@ fn an_object_may_leave_the_selectors_and_return_within_a_batch() {
         told(&mut changes, &[(4, "red")]),
         ["color: blue → red".into()]
     );
+}
+
+/// Returns a version of `door` whose color is its number, with entries of the form `manager/subresource/time`.
+fn written(version: Version, replicas: u8, entries: &[&str]) -> Object {
+    let manager = |entry: &&str| {
+        let parts: Vec<_> = entry.split('/').collect();
+        feed::Manager {
+            name: parts[0].into(),
+            subresource: parts[1].into(),
+            time: Some(parts[2].into()),
+        }
+    };
+    let body = json!({ "color": version, "spec": { "replicas": replicas } });
+    Object {
+        body: body.to_string().into(),
+        managers: entries.iter().map(manager).collect(),
+        ..object("door", version, "")
+    }
+}
+
+fn manager_of(changes: &mut Changes, object: Object) -> Option<Box<str>> {
+    let (_, headers) = changes.select(vec![object]).remove(0);
+    changes.commit();
+    let mut headers = headers.into_iter();
+    headers.find_map(|(name, value)| (&*name == MANAGER_HEADER).then_some(value))
+}
+
+#[test]
+fn the_manager_is_the_only_one_whose_entry_has_changed() {
+    let mut changes = changes(&Memory::default());
+    let steps: [(u8, &[&str], _); 9] = [
+        (1, &["helm//1"], Some("helm")),
+        (1, &["helm//2", "controller/status/2"], Some("helm")),
+        (1, &["helm//2", "controller/status/3"], None),
+        (1, &["edit//3", "helm//2"], Some("edit")),
+        (1, &["edit//4", "helm//4"], None),
+        (2, &["edit//4", "helm//4", "hpa/scale/"], Some("hpa")),
+        (3, &["edit//4", "helm//4", "hpa/scale/"], Some("hpa")),
+        // Whoever only removes fields gets no entry.
+        (3, &["helm//4", "hpa/scale/"], None),
+        (3, &["helm//5", "hpa/scale/"], Some("helm")),
+    ];
+    for (version, (replicas, entries, expected)) in (1..).zip(steps) {
+        let manager = manager_of(&mut changes, written(version, replicas, entries));
+        assert_eq!(manager.as_deref(), expected, "version {version}");
+    }
+    let gone = Object {
+        gone: true,
+        ..written(10, 3, &["edit//6"])
+    };
+    assert_eq!(manager_of(&mut changes, gone), None);
+}
+
+#[test]
+fn a_write_that_is_no_event_takes_no_blame_for_the_next() {
+    let mut changes = changes(&Memory::default());
+    changes.learn(written(1, 1, &["helm//1"]), 1);
+    let labelled = Object {
+        version: 2,
+        ..written(1, 1, &["helm//1", "label//2"])
+    };
+    assert!(changes.select(vec![labelled]).is_empty());
+    let next = written(3, 1, &["helm//1", "label//2"]);
+    assert_eq!(manager_of(&mut changes, next), None);
+}
+
+#[test]
+fn the_net_change_of_a_list_has_no_manager() {
+    let mut changes = changes(&Memory::default());
+    let list = |changes: &mut Changes, object: &Object| {
+        let objects = vec![object.clone()];
+        let page = Page {
+            objects,
+            ..Page::default()
+        };
+        changes.on_page(&page, true);
+    };
+    changes.learn(written(1, 1, &["helm//1"]), 1);
+    let later = written(5, 1, &["helm//1", "label//4"]);
+    list(&mut changes, &later);
+    assert_eq!(manager_of(&mut changes, later.clone()), None);
+    list(&mut changes, &later);
+    let next = written(6, 1, &["helm//6", "label//4"]);
+    assert_eq!(manager_of(&mut changes, next), Some("helm".into()));
 }
