@@ -23,3 +23,19 @@
   makes:
     - { ended: true, severity: critical, details: { fingerprint: "0000000000000001" } }
     - { ended: false, details: { summary: BackupOld, annotations: null } }
+- about: Prometheus has renamed the metric's own labels, and `namespace` and `pod` are the exporter's
+  body:
+    alerts:
+      - <<: *alert
+        labels: { alertname: IngressErrors, namespace: ingress-nginx, pod: controller-0, exported_namespace: shop }
+        fingerprint: "00000000000000e1"
+      - <<: *alert
+        labels: { alertname: Crashes, namespace: monitoring, pod: kube-state-metrics-0, node: node-1, exported_namespace: shop, exported_pod: web-0 }
+        fingerprint: "00000000000000e2"
+      - <<: *alert
+        labels: { alertname: Slow, namespace: shop, pod: web-1, exported_namespace: shop }
+        fingerprint: "00000000000000e3"
+  makes:
+    - resource: { kind: Namespace, namespace: shop, name: shop }
+    - resource: { kind: Pod, namespace: shop, name: web-0 }
+    - resource: { kind: Pod, namespace: shop, name: web-1 }

@@ -25,3 +25,19 @@
         annotations: { summary: "less than [no value] % left", Error: connection refused }
         fingerprint: "000000000000000c"
   makes: [{ resource: { kind: AlertRule, name: DiskFull }, details: { summary: "DatasourceError: connection refused" } }]
+- about: Prometheus has renamed the metric's own labels, and `namespace` and `pod` are the exporter's
+  body:
+    alerts:
+      - <<: *disk
+        labels: { alertname: IngressErrors, namespace: ingress-nginx, pod: controller-0, exported_namespace: shop }
+        fingerprint: "00000000000000e1"
+      - <<: *disk
+        labels: { alertname: Crashes, namespace: monitoring, pod: kube-state-metrics-0, node: node-1, exported_namespace: shop, exported_pod: web-0 }
+        fingerprint: "00000000000000e2"
+      - <<: *disk
+        labels: { alertname: Slow, namespace: shop, pod: web-1, exported_namespace: shop }
+        fingerprint: "00000000000000e3"
+  makes:
+    - resource: { kind: Namespace, namespace: shop, name: shop }
+    - resource: { kind: Pod, namespace: shop, name: web-0 }
+    - resource: { kind: Pod, namespace: shop, name: web-1 }
