@@ -1,6 +1,6 @@
 //! Decides which Observations an event becomes, in four steps: explode, normalize, filter and dedup.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -12,6 +12,7 @@ use super::{
     dedup, explode,
     field::Evaluation,
     filter,
+    findings::{FindingRule, Survey},
     inputs::request_inputs,
     names,
     normalize::{self, timestamp, whole_seconds},
@@ -19,9 +20,10 @@ use super::{
         CompileError, Decision, DedupKind, ExpressionError, Item, MAX_DECISION_BYTES, Verdict,
         WHOLE,
     },
+    spec_limits::check_size_limits,
     text::clip,
 };
-use cel::{Budget, Inputs, Scope, Value, Variable};
+use cel::{Budget, Fault, Inputs, Scope, Value, Variable};
 
 /// Maximum length of the annotation `zen.io/event-id`; the rest is cut off. Ids that senders choose have at most 255
 /// characters, and those of providers any length. The label `zen.io/event` covers the whole id.
@@ -37,10 +39,22 @@ pub(super) struct CompiledSpec {
     normalize: normalize::Normalizer,
     filters: Vec<filter::CompiledFilter>,
     dedup: dedup::DedupRule,
+    /// `None` without `dedup.untilAbsentFor`.
+    findings: Option<FindingRule>,
     /// Variables that at least one CEL expression of the spec uses. The others are not computed.
     used_variables: Scope,
     /// Approximate memory of the compiled expressions.
     memory_bytes: usize,
+}
+
+/// What a decision finds out beside its verdicts.
+#[derive(Default)]
+struct Notes<'a> {
+    errors: Vec<ExpressionError>,
+    /// The hash of the event's scope, if it is a report of findings.
+    scope: Option<String>,
+    /// Takes the names of filtered items, which cost a fingerprint each.
+    survey: Option<&'a mut Survey>,
 }
 
 impl CompiledSpec {
@@ -62,6 +76,7 @@ impl CompiledSpec {
             })
             .collect();
         let dedup = dedup::DedupRule::new(&spec.dedup, variables, &mut compiler);
+        let findings = FindingRule::new(&spec, &mut compiler);
         let Compiler {
             mut errors,
             memory_bytes,
@@ -88,6 +103,7 @@ impl CompiledSpec {
                 .map(explode::CompiledExplode::used_variables),
             Some(normalize.used_variables()),
             Some(dedup.used_variables()),
+            findings.as_ref().map(FindingRule::used_variables),
         ]
         .into_iter()
         .flatten()
@@ -99,6 +115,7 @@ impl CompiledSpec {
             normalize,
             filters,
             dedup,
+            findings,
             used_variables,
             memory_bytes,
         })
@@ -113,39 +130,72 @@ impl CompiledSpec {
     }
 
     pub(super) fn decide(&self, record: &Record) -> Decision {
-        let mut errors = Vec::new();
-        let mut budget = Budget::default();
-        let items = self
-            .inputs(&record.event)
-            .and_then(|inputs| self.decide_items(inputs, record, &mut budget, &mut errors));
+        let mut notes = Notes::default();
         Decision {
-            items: items.unwrap_or_else(|letter| vec![Verdict::Dead(letter)]),
-            errors,
+            items: self.verdicts(record, &mut notes),
+            errors: notes.errors,
         }
     }
 
-    pub(super) fn observation_names(&self, mut record: Record) -> (Vec<String>, bool) {
-        let (mut names, mut is_complete) = (Vec::new(), true);
+    pub(super) fn survey(&self, mut record: Record) -> Survey {
+        let mut survey = Survey {
+            is_complete: true,
+            ..Survey::default()
+        };
         loop {
             let mut rest = None;
-            for verdict in self.decide(&record).items {
+            let mut notes = Notes {
+                survey: Some(&mut survey),
+                ..Notes::default()
+            };
+            let verdicts = self.verdicts(&record, &mut notes);
+            survey.scope = notes.scope;
+            for verdict in verdicts {
                 match verdict {
-                    Verdict::Write(item) => names.push(item.name),
+                    Verdict::Write(item) => survey.kept.push(item.name),
                     Verdict::Dead(letter) if letter.index >= REST && letter.index != WHOLE => {
                         rest = Some(letter.index);
                     }
-                    Verdict::Dead(_) => is_complete = false,
+                    Verdict::Dead(_) => survey.is_complete = false,
                     Verdict::Filtered { .. } => {}
                 }
             }
             let Some(index) = rest else {
-                return (names, is_complete);
+                return survey;
             };
             let letter = base::LetterId {
                 record: record.id,
                 index,
             };
             record.event.origin = Origin::Replay { letter };
+        }
+    }
+
+    fn verdicts(&self, record: &Record, notes: &mut Notes<'_>) -> Vec<Verdict> {
+        let mut budget = Budget::default();
+        let verdicts = self.inputs(&record.event).and_then(|mut inputs| {
+            if let Some(findings) = &self.findings {
+                let mut evaluation = self.evaluation(&mut inputs, &mut budget, &mut notes.errors);
+                notes.scope = findings.scope(&mut evaluation);
+            }
+            self.decide_items(inputs, record, &mut budget, notes)
+        });
+        verdicts.unwrap_or_else(|letter| vec![Verdict::Dead(letter)])
+    }
+
+    const fn evaluation<'r>(
+        &self,
+        inputs: &'r mut Inputs,
+        budget: &'r mut Budget,
+        errors: &'r mut Vec<ExpressionError>,
+    ) -> Evaluation<'r> {
+        Evaluation {
+            inputs,
+            budget,
+            errors,
+            absence_reasons: Vec::new(),
+            max_details_bytes: limits::DETAILS_BYTES,
+            dialect: self.spec.dialect,
         }
     }
 
@@ -166,7 +216,7 @@ impl CompiledSpec {
         mut inputs: Inputs,
         record: &Record,
         budget: &mut Budget,
-        errors: &mut Vec<ExpressionError>,
+        notes: &mut Notes<'_>,
     ) -> Result<Vec<Verdict>, Letter> {
         let items = match &self.explode {
             None => None,
@@ -191,14 +241,22 @@ impl CompiledSpec {
                 inputs.set(Variable::Item, item.clone());
             }
             let mut evaluation = Evaluation {
-                inputs: &mut inputs,
-                budget: &mut *budget,
-                errors: &mut *errors,
-                absence_reasons: Vec::new(),
                 max_details_bytes: details_bytes_each.min(limits::DETAILS_BYTES),
-                dialect: self.spec.dialect,
+                ..self.evaluation(&mut inputs, budget, &mut notes.errors)
             };
-            let verdict = self.decide_item(record, index, &mut evaluation);
+            let mut verdict = self.decide_item(record, index, &mut evaluation);
+            match (&mut verdict, &self.findings, &mut notes.survey) {
+                (Verdict::Write(item), Some(findings), _) => {
+                    findings.mark(item, notes.scope.as_deref(), record.event.accepted_at);
+                }
+                (Verdict::Filtered { filter }, _, Some(survey)) => {
+                    match self.identity(&record.event, index, &mut evaluation) {
+                        Ok((name, _)) => survey.dropped.push((name, Arc::clone(filter))),
+                        Err(_) => survey.is_complete = false,
+                    }
+                }
+                _ => {}
+            }
             if self.used_variables.has(Variable::Event) {
                 inputs.set(Variable::Event, Value::Null);
             }
@@ -253,14 +311,7 @@ impl CompiledSpec {
                 return Verdict::Dead(dead_letter(index, "RequiredFieldAbsent", missing.message));
             }
         };
-        let identity = self.dedup.observation_name(
-            ingestor,
-            &event.event_id,
-            index,
-            event.accepted_at,
-            evaluation,
-        );
-        let (name, dedup) = match identity {
+        let (name, dedup) = match self.identity(event, index, evaluation) {
             Ok(identity) => identity,
             Err(fault) => {
                 let message = format!("the fingerprint can't be made: {fault}");
@@ -285,7 +336,19 @@ impl CompiledSpec {
             annotations: self.annotations(record, index, dedup),
             spec,
             dedup,
+            update_on: None,
         }))
+    }
+
+    fn identity(
+        &self,
+        event: &Event,
+        index: u32,
+        evaluation: &mut Evaluation<'_>,
+    ) -> Result<(String, DedupKind), Fault> {
+        let (ingestor, id) = (&self.spec.ingestor, &event.event_id);
+        self.dedup
+            .observation_name(ingestor, id, index, event.accepted_at, evaluation)
     }
 
     fn labels(&self, event: &Event, spec: &api::ObservationSpec) -> BTreeMap<String, String> {
@@ -405,78 +468,4 @@ fn dead_letter(item_index: u32, reason: &str, message: String) -> Letter {
         reason: reason.into(),
         message,
     }
-}
-
-/// Checks the size limits again, since the journal may hold specs from before the API server enforced them.
-fn check_size_limits(spec: &DecisionSpec, errors: &mut Vec<CompileError>) {
-    let mut check_count = |field: &str, count: usize, limit: usize| {
-        if count > limit {
-            errors.push(CompileError::at(
-                field,
-                format!("{count} entries, more than {limit}"),
-            ));
-        }
-    };
-    check_count("filters", spec.filters.len(), limits::FILTERS);
-    check_count(
-        "dedup.fields",
-        spec.dedup.fields.len(),
-        limits::FINGERPRINT_FIELDS,
-    );
-    check_count(
-        "normalize.details",
-        spec.normalize.details.len(),
-        limits::DETAILS,
-    );
-    check_count(
-        "output.observation.labels",
-        spec.labels.len(),
-        limits::LABELS,
-    );
-    for (key, value) in &spec.labels {
-        let field = format!("output.observation.labels[{key:?}]");
-        if key.starts_with("zen.io/") {
-            errors.push(CompileError::at(
-                &field,
-                "keys with the prefix zen.io/ are the fabric's own",
-            ));
-        } else if !is_label_key(key) {
-            errors.push(CompileError::at(
-                &field,
-                "the key is no qualified name, such as example.com/team",
-            ));
-        } else if !(value.is_empty() || is_label_name(value)) {
-            errors.push(CompileError::at(
-                &field,
-                "a value has at most 63 letters, digits, dashes, underscores and dots, and begins and ends with a letter or digit",
-            ));
-        }
-    }
-}
-
-fn is_label_key(key: &str) -> bool {
-    let (prefix, name) = match key.split_once('/') {
-        Some((prefix, name)) => (Some(prefix), name),
-        None => (None, key),
-    };
-    let is_subdomain = |prefix: &str| {
-        prefix.len() <= limits::SUBDOMAIN
-            && prefix.split('.').all(|part| {
-                is_label_name(part)
-                    && part
-                        .bytes()
-                        .all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-')
-            })
-    };
-    is_label_name(name) && prefix.is_none_or(is_subdomain)
-}
-
-fn is_label_name(text: &str) -> bool {
-    let is_alphanumeric = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
-    text.len() <= limits::LABEL
-        && is_alphanumeric(text.chars().next())
-        && is_alphanumeric(text.chars().next_back())
-        && text
-            .bytes()
-            .all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
 }

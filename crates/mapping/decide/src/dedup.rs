@@ -213,7 +213,7 @@ impl DedupRule {
 }
 
 /// Returns the path's segments if an entry of `dedup.fields` names a field of the Observation, and so isn't CEL.
-fn observation_field(text: &str) -> Option<Vec<String>> {
+pub(super) fn observation_field(text: &str) -> Option<Vec<String>> {
     let is_detail = text.strip_prefix("details.").is_some_and(|name| {
         !name.is_empty() && name.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'_')
     });
@@ -248,7 +248,7 @@ fn fingerprint(
     Ok(names::digest(&[&encoded]))
 }
 
-fn field_at(event: Option<&Value>, path: &[String]) -> Option<Value> {
+pub(super) fn field_at(event: Option<&Value>, path: &[String]) -> Option<Value> {
     let mut value = event?;
     for name in path {
         match value {

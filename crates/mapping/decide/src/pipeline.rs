@@ -6,7 +6,10 @@ use api::{DecisionSpec, ObservationSpec};
 use base::{Letter, Millis, Record};
 use serde_json::{Map, Value as Json};
 
-use super::{decide, details};
+use super::{
+    decide, details,
+    findings::{Survey, UpdateOn},
+};
 
 /// Item index of a dead letter for a whole event, whose body or items can't be read. A replay processes every item.
 pub const WHOLE: u32 = u32::MAX;
@@ -80,6 +83,8 @@ pub struct Item {
     /// Spec for this item alone. With the strategy `aggregate`, it may be merged into an existing Observation.
     pub spec: ObservationSpec,
     pub dedup: DedupKind,
+    /// The fields in which a stored finding follows this item.
+    pub update_on: Option<Arc<UpdateOn>>,
 }
 
 impl Item {
@@ -214,13 +219,12 @@ impl Compiled {
         self.inner.decide(record)
     }
 
-    /// Returns the names of all Observations that an event stands for, also those beyond the items of one decision.
-    /// The second value is false if the event or an item can't be decided.
+    /// Returns what a report says about findings, also beyond the items of one decision.
     #[must_use]
-    pub fn observation_names(&self, record: Record) -> (Vec<String>, bool) {
-        self.inner.observation_names(record)
+    pub fn survey(&self, record: Record) -> Survey {
+        self.inner.survey(record)
     }
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

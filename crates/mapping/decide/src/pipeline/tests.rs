@@ -12,7 +12,7 @@ use base::{
     Position, RecordId,
 };
 
-fn spec(fields: &serde_json::Value) -> DecisionSpec {
+pub(crate) fn spec(fields: &serde_json::Value) -> DecisionSpec {
     let mut spec = json!({
         "ingestor": { "uid": "uid-1", "namespace": "team-a", "namespaceUid": "ns-1", "name": "github" },
         "normalize": {
@@ -92,7 +92,7 @@ fn errors(fields: serde_json::Value) -> Vec<String> {
     errors.iter().map(ToString::to_string).collect()
 }
 
-fn record(body: &str) -> Record {
+pub(crate) fn record(body: &str) -> Record {
     Record {
         id: RecordId {
             log: LogId(0x7f3a),

@@ -154,11 +154,11 @@ pub struct Filter {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 #[schemars(extend("x-kubernetes-validations" = [rule(
-    "(self.strategy == 'event') == (!has(self.fields) || self.fields.size() == 0)",
-    "fields makes the fingerprint: strategies fingerprint and aggregate need it, strategy event has none",
-), rule(
     "!has(self.untilAbsentFor) || self.strategy == 'fingerprint'",
     "untilAbsentFor needs the strategy fingerprint",
+), rule(
+    "has(self.untilAbsentFor) || (!has(self.scope) && !has(self.updateOn))",
+    "scope and updateOn are for findings: set untilAbsentFor, or remove them",
 )]))]
 pub struct Dedup {
     /// How many Observations the events make. `event`: one for each event id; `fingerprint`: one for each fingerprint and window; `aggregate`: the same, and it counts its events. A delivery that two gateways accepted counts once, with the exceptions in docs/contract.md.
@@ -178,7 +178,7 @@ pub struct Dedup {
         extend("x-kubernetes-validations" = [duration::bounds_rule("10s", "24h")])
     )]
     pub window: String,
-    /// Keep one Observation for each fingerprint until nothing has reported it for this period, 10s to 30d, and its TTL is over. It overrides `window`. Choose at least twice the time between two scans. An informer then reads all its objects again four times in each period.
+    /// Keep one Observation, a finding, for each fingerprint. It ends as `Unreported` if nothing has reported it for this period, 10s to 30d. It overrides `window`. Choose at least twice the time between two scans. An informer then reads all its objects again four times in each period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(
         length(min = 2, max = duration::MAX_LENGTH),
@@ -186,6 +186,18 @@ pub struct Dedup {
         extend("x-kubernetes-validations" = [duration::bounds_rule("10s", "30d")])
     )]
     pub until_absent_for: Option<String>,
+    /// CEL expression over `body` that names what a watched report has examined, such as a workload's container. A finding is `Fixed` once a report with its scope lacks it, and stays open while its workload has no report. If it gives no value, nothing is `Fixed`. Absent: the scope is the report's namespace and name, and the findings of a deleted report end as `Unreported`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = EXPRESSION))]
+    pub scope: Option<String>,
+    /// Fields that a finding follows: `severity`, `details` or `details.NAME`. If one differs in a report with a later `detectedAt`, the finding takes that report's `severity` and `details`. Absent: it keeps those of its first report.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(
+        length(max = FINGERPRINT_FIELDS),
+        inner(length(min = 1, max = EXPRESSION)),
+        extend("x-kubernetes-list-type" = "atomic")
+    )]
+    pub update_on: Vec<String>,
     /// Drop an event whose `normalize.ended` is true, unless the newest stored Observation of its alert is a beginning. An alert is named by its `resource`, and by `details.fingerprint` or else `details.alertname` with `details.labels`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub require_beginning: bool,
@@ -198,6 +210,8 @@ impl Default for Dedup {
             fields: Vec::new(),
             window: "10m".to_owned(),
             until_absent_for: None,
+            scope: None,
+            update_on: Vec::new(),
             require_beginning: false,
         }
     }
