@@ -29,6 +29,16 @@ pub fn objects(context: &Context, ingestor: &Ingestor) -> Option<ObjectReader> {
     ))
 }
 
+/// Returns the users as whom an Ingestor reads the objects that it watches; none if it watches no objects.
+#[must_use]
+pub fn object_users(context: &Context, ingestor: &Ingestor) -> Vec<String> {
+    let namespace = ingestor.metadata.namespace.as_deref().unwrap_or_default();
+    let informer = ingestor.spec.source.informer.as_ref();
+    informer.map_or_else(Vec::new, |it| {
+        users(context, ClusterSource::Objects(it), namespace)
+    })
+}
+
 #[must_use]
 pub fn observations(context: &Context, namespace: &str) -> ObjectReader {
     let selector = observations::selector(Some(namespace.to_owned()), String::new());

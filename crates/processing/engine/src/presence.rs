@@ -1,19 +1,25 @@
-//! Marks the findings that no watched report has any more, and counts the others (ADR 0078).
+//! Ends and reopens findings by the evidence about them, and counts the open ones (ADRs 0078 and 0103).
 //!
 //! ```text
-//!  reports ──decide──▶ names ──┐
-//!                              ├─▶ ledger ──▶ labels that are wrong ──▶ writer
-//!  Observations ──▶ findings ──┘      └─────▶ board: the gauges, and the status
+//!  reports ──decide──▶ surveys ──┐
+//!  Observations ──▶ findings ────┼─▶ ledger ──▶ corrections ──▶ writer
+//!  workloads ──▶ answers ────────┘      └─────▶ board: the gauges, and the status
 //! ```
 //!
-//! An Ingestor's owner runs one task for it. The task compares whole sets and stores nothing, so neither the order of
-//! events nor a takeover matters.
+//! An Ingestor's owner runs one task for it. The task compares whole sets and stores nothing, so the order of events
+//! doesn't matter. A takeover loses only which workloads were seen.
 
 mod board;
+mod counts;
 mod full_watch;
+mod key;
 mod ledger;
 mod missing;
+mod reports;
+mod stored;
 mod task;
+mod workload;
+mod workloads;
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 

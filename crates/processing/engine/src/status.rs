@@ -31,7 +31,7 @@ pub(super) use self::{
     journal_usage::eviction_shown_for,
     missing::merge_current_facts,
     refused::new_refusals_note,
-    silence::{is_silent, keep_stored_silence, silence_notification, silence_recheck_after},
+    silence::{has_alarm, keep_stored_silence, silence_notification, silence_recheck_after},
     source::gap_shown_for,
     subscription::await_all_journals,
     truncated::truncation_shown_for,
@@ -172,6 +172,8 @@ pub(crate) fn compute_status(inputs: &StatusInputs<'_>) -> IngestorStatus {
         lost: stored_status.and_then(|status| status.lost),
         journals: stored_status.map_or_else(Vec::new, |status| status.journals.clone()),
         truncated: truncated::truncated(inputs),
+        // The presence task's board replaces this.
+        unscanned: None,
         last_event_time,
         source: source::source_progress(inputs),
         handshakes: handshakes(inputs),
@@ -239,6 +241,7 @@ pub fn change(before: Option<&IngestorStatus>, after: &IngestorStatus) -> Status
         && before.lost == after.lost
         && before.journals == after.journals
         && before.truncated == after.truncated
+        && before.unscanned == after.unscanned
         && before.destinations == after.destinations
         && before.incidents == after.incidents
         && before.history == after.history

@@ -204,6 +204,11 @@ fn patch(target: &Target, owner: &Owner, status: &IngestorStatus) -> Value {
         "lost": status.lost,
         "journals": non_empty(&status.journals),
         "truncated": status.truncated,
+        "unscanned": status.unscanned.as_ref().map(|unscanned| json!({
+            "findings": unscanned.findings,
+            "workloads": unscanned.workloads,
+            "unreadable": unscanned.unreadable,
+        })),
         "lastEventTime": status.last_event_time,
         "source": status.source.as_ref().map(source_patch),
         "refusedRequests": non_empty(&status.refused_requests),

@@ -12,8 +12,9 @@ use prometheus::{
     proto::MetricFamily,
 };
 
-use super::ledger::OpenCounts;
+use super::counts::OpenCounts;
 use crate::metrics::set_gauge;
+use api::{Ingestor, ingestor::Unscanned};
 use base::IngestorUid;
 use decide::vocabulary::severity_word;
 use ops::metrics::INGESTOR;
@@ -24,7 +25,7 @@ pub(super) const MAX_HASHES: usize = 1_000_000;
 #[derive(Clone, Debug)]
 pub(crate) struct Board {
     state: Arc<Mutex<State>>,
-    descriptions: Arc<[IntGaugeVec; 2]>,
+    descriptions: Arc<[IntGaugeVec; 3]>,
 }
 
 #[derive(Debug, Default)]
@@ -32,7 +33,7 @@ struct State {
     entries: HashMap<IngestorUid, Entry>,
     hashes: usize,
     last_task: u64,
-    /// Ingestors whose problem has changed since [`Board::take_changed`].
+    /// Ingestors whose problem or unscanned findings have changed since [`Board::take_changed`].
     changed: BTreeSet<IngestorUid>,
 }
 
@@ -46,6 +47,9 @@ struct Entry {
     open: OpenCounts,
     skips_findings: bool,
     problem: Option<String>,
+    /// False until the task knows `unscanned`.
+    has_assessed: bool,
+    unscanned: Option<Unscanned>,
 }
 
 /// A task's entry, which is removed when this is dropped.
@@ -55,11 +59,15 @@ pub(super) struct Place<'a> {
     task: u64,
 }
 
-fn gauges() -> prometheus::Result<[IntGaugeVec; 2]> {
-    let open = Opts::new("findings", "Findings that aren't marked as absent.");
+fn gauges() -> prometheus::Result<[IntGaugeVec; 3]> {
+    let open = Opts::new("findings", "Open findings.");
     let skipped = Opts::new(
         "findings_skipped",
         "Whether an Ingestor's new findings lack room: 1 or 0.",
+    );
+    let unscanned = Opts::new(
+        "findings_unscanned",
+        "Open findings whose workload has no report.",
     );
     Ok([
         IntGaugeVec::new(
@@ -67,6 +75,7 @@ fn gauges() -> prometheus::Result<[IntGaugeVec; 2]> {
             &["namespace", INGESTOR, "resource_namespace", "severity"],
         )?,
         IntGaugeVec::new(skipped, &["namespace", INGESTOR])?,
+        IntGaugeVec::new(unscanned, &["namespace", INGESTOR])?,
     ])
 }
 
@@ -82,6 +91,18 @@ impl Board {
     /// Returns why an Ingestor's findings don't show the present.
     pub(crate) fn problem(&self, uid: &IngestorUid) -> Option<String> {
         self.state.lock().entries.get(uid)?.problem.clone()
+    }
+
+    /// Returns an Ingestor's `status.unscanned`. The stored one stays until a new task has its own.
+    pub(crate) fn unscanned(&self, uid: &IngestorUid, ingestor: &Ingestor) -> Option<Unscanned> {
+        if !ingestor.spec.enabled || ingestor.spec.dedup.until_absent_for.is_none() {
+            return None;
+        }
+        let state = self.state.lock();
+        match state.entries.get(uid).filter(|it| it.has_assessed) {
+            Some(entry) => entry.unscanned.clone(),
+            None => ingestor.status.as_ref()?.unscanned.clone(),
+        }
     }
 
     pub(crate) fn take_changed(&self) -> BTreeSet<IngestorUid> {
@@ -168,6 +189,17 @@ impl Place<'_> {
         }
         (entry.skips_findings, entry.problem) = (skips_findings, problem);
     }
+
+    pub(super) fn publish_unscanned(&self, unscanned: Option<Unscanned>) {
+        let state = &mut *self.board.state.lock();
+        if let Some(entry) = state.entries.get_mut(self.uid)
+            && entry.task == self.task
+            && (!entry.has_assessed || entry.unscanned != unscanned)
+        {
+            (entry.has_assessed, entry.unscanned) = (true, unscanned);
+            state.changed.insert(self.uid.clone());
+        }
+    }
 }
 
 impl Drop for Place<'_> {
@@ -189,7 +221,7 @@ impl Collector for Board {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let Ok([open, skipped]) = gauges() else {
+        let Ok([open, skipped, unscanned]) = gauges() else {
             return Vec::new();
         };
         for entry in self.state.lock().entries.values() {
@@ -198,14 +230,20 @@ impl Collector for Board {
                 &skipped.with_label_values(&[namespace, ingestor]),
                 entry.skips_findings,
             );
-            for (of_resource, counts) in &entry.open {
+            if entry.has_assessed {
+                let count = entry.unscanned.as_ref().map_or(0, |it| it.findings);
+                unscanned
+                    .with_label_values(&[namespace, ingestor])
+                    .set(count);
+            }
+            for (of_resource, counts) in &entry.open.0 {
                 for (severity, count) in counts {
                     let labels = [namespace, ingestor, of_resource, severity_word(*severity)];
                     set_gauge(&open.with_label_values(&labels), *count);
                 }
             }
         }
-        [open, skipped]
+        [open, skipped, unscanned]
             .iter()
             .flat_map(Collector::collect)
             .collect()

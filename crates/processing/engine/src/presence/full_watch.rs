@@ -15,10 +15,10 @@ const MIN_TIME_BETWEEN_LISTS: Duration = Duration::from_secs(10);
 
 pub(super) enum Update {
     ListBegins,
-    Listed(Vec<Object>),
+    /// A part of a list, or changes.
+    Objects(Vec<Object>),
     /// Objects that this list hasn't brought no longer exist.
     ListEnds,
-    Changed(Vec<Object>),
 }
 
 pub(super) struct FullWatch {
@@ -79,11 +79,7 @@ impl FullWatch {
             }
             if let Some(objects) = informer.feed.take_batch() {
                 informer.done(clock);
-                return if self.has_list {
-                    Update::Changed(objects)
-                } else {
-                    Update::Listed(objects)
-                };
+                return Update::Objects(objects);
             }
             informer.ask(clock.instant());
             let wakeup = informer.feed.next_wakeup();

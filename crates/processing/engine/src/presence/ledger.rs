@@ -1,216 +1,272 @@
-//! Compares the findings of an Ingestor with those that its reports carry. It does no I/O.
+//! Compares the findings of an Ingestor with the evidence about them. It does no I/O.
+//!
+//! A deleted report is no evidence. The first row that fits gives a finding's state:
+//!
+//! | evidence | state |
+//! |---|---|
+//! | A report has it, unfiltered. | `Open`, at once |
+//! | A filter drops it. | `Accepted` |
+//! | Another mapping has made it. | `Replaced` |
+//! | Its workload or its container has vanished. | `Gone` |
+//! | A report has its scope. | `Fixed` |
+//! | Its workload exists. | It stays open, is renewed, and counts as unscanned. |
+//! | The Ingestor has no `dedup.scope`, and some report is left. | `Unreported` |
+//! | None. | It stays open until the sweep finds its window over. |
+//!
+//! Only the first row changes an ended finding.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap, hash_map::Entry},
-    hash::{DefaultHasher, Hash as _, Hasher as _},
+    collections::{HashMap, HashSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
 
-use api::observation::Severity;
+use super::{
+    counts::OpenCounts,
+    key::Key,
+    reports::{Coverage, Report, Reports},
+    workload::Workload,
+    workloads::{Sight, Workloads},
+};
+use crate::writer::finding_state::{Correction, is_renewal_due};
+use api::{
+    ingestor::Unscanned,
+    observation::{Severity, State},
+};
 use base::Millis;
+use decide::findings::Survey;
 
 /// Covers a report that is replaced in two steps, and the lag between the two watches.
-const ABSENT_AFTER: Duration = Duration::from_secs(10);
+pub(super) const JUDGED_AFTER: Duration = Duration::from_secs(10);
 
-/// A scanner that has written no report for this long may be broken, and its reports may merely expire.
-const SILENT_AFTER: Duration = Duration::from_mins(10);
-
-/// Time after which a label is written again, if the watch still shows the wrong one.
+/// Time after which a correction is written again, if the watch still doesn't show it.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
-/// Number of resource namespaces that are counted by name.
-const MAX_NAMESPACES: usize = 500;
+/// An untold end is told after this part of `untilAbsentFor`. That outlasts a rescan, and comes before the deletion,
+/// since rounds leave a finding half of its period.
+const UNTOLD_FOR_ONE_IN: u32 = 4;
 
-/// Stands for all further ones. No namespace can have this name.
-const OTHER_NAMESPACES: &str = "(other)";
-
-/// Numbers of open findings, by their resource's namespace and their severity.
-pub(super) type OpenCounts = BTreeMap<Arc<str>, BTreeMap<Severity, u64>>;
-
-/// The hash of a finding's name, or of a report's UID.
-type Key = u64;
-
-fn key_of(text: &str) -> Key {
-    let mut hasher = DefaultHasher::new();
-    text.hash(&mut hasher);
-    hasher.finish()
+/// What an Ingestor can know about its findings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum View {
+    /// A webhook doesn't show which reports exist.
+    Webhook,
+    /// It watches reports, and has no `dedup.scope`. It can't tell a failed scan from a fix by a rollout.
+    Unscoped,
+    Scoped,
 }
 
-struct Report {
-    findings: Box<[Key]>,
-    /// False from the beginning of a list until that brings it.
-    is_listed: bool,
+/// The mapping that has written a finding last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mapping {
+    Present,
+    Other,
+    /// 0.7.0 recorded none.
+    Unknown,
+}
+
+/// What the ledger needs of a stored finding.
+#[derive(Clone, Debug)]
+pub(super) enum Stored<'a> {
+    Open(StoredOpen<'a>),
+    /// It has ended at this time, and nobody was told.
+    Untold(Millis),
+    Ended,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct StoredOpen<'a> {
+    /// That of its resource.
+    pub(super) namespace: &'a str,
+    pub(super) severity: Severity,
+    pub(super) mapping: Mapping,
+    pub(super) scope: Option<&'a str>,
+    pub(super) workload: Option<Workload>,
+    pub(super) container: Option<&'a str>,
+    pub(super) window_end: Millis,
 }
 
 struct Finding {
     name: Box<str>,
-    /// Where it is counted. `None`: it is marked as absent.
-    counted: Option<(Arc<str>, Severity)>,
+    stage: Stage,
     is_listed: bool,
 }
 
-#[derive(Default)]
+enum Stage {
+    Open(Open),
+    Untold(Millis),
+    Ended,
+}
+
+struct Open {
+    /// The namespace under which it is counted.
+    counted_in: Arc<str>,
+    severity: Severity,
+    mapping: Mapping,
+    scope: Option<Key>,
+    workload: Option<Key>,
+    container: Option<Key>,
+    window_end: Millis,
+}
+
+/// A finding whose stored state the reports don't bear out.
+#[derive(Clone, Copy)]
+struct Doubt {
+    kind: DoubtKind,
+    /// When it is first judged.
+    due_at: Millis,
+    /// When a correction may be written.
+    write_at: Millis,
+    /// True if this task has seen the last report that had it. That shows the mapping to be the present one, and gives
+    /// `last_scope`, whereas the finding's annotations may be as old as its last renewal.
+    was_carried: bool,
+    last_scope: Option<Key>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DoubtKind {
+    /// It is open, and no report has it.
+    Lacking,
+    /// It has ended, and a report has it.
+    Returned,
+    Untold,
+}
+
+enum Verdict {
+    Write(Correction),
+    Unscanned { workload: Key, is_renewed: bool },
+    Wait,
+}
+
 pub(super) struct Ledger {
-    /// False for a webhook, whose findings only expire.
-    sees_reports: bool,
-    reports: HashMap<Key, Report>,
-    /// Reports that were deleted while their scanner was silent. They count until it writes again.
-    deleted: Vec<Box<[Key]>>,
-    report_written_at: Option<Millis>,
-    /// The sum of all reports' findings.
-    references: usize,
-    /// How many reports carry each finding.
-    carriers: HashMap<Key, u32>,
+    view: View,
+    /// `dedup.untilAbsentFor`.
+    period: Duration,
+    reports: Reports,
     findings: HashMap<Key, Finding>,
-    /// The number of keys that both of these have.
-    carried_findings: usize,
-    /// The findings whose label is wrong, and when to write it.
-    wrong: HashMap<Key, Millis>,
+    pub(super) workloads: Workloads,
+    doubts: HashMap<Key, Doubt>,
+    /// Findings that a report has, and that the present mapping hasn't written.
+    unwritten: HashSet<Key>,
+    /// Findings that needed a correction at the last assessment, renewals last.
+    due: VecDeque<Key>,
     open: OpenCounts,
 }
 
 impl Ledger {
-    pub(super) fn new(sees_reports: bool) -> Self {
+    pub(super) fn new(view: View, period: Duration) -> Self {
         Self {
-            sees_reports,
-            ..Self::default()
+            view,
+            period,
+            reports: Reports::default(),
+            findings: HashMap::new(),
+            workloads: Workloads::default(),
+            doubts: HashMap::new(),
+            unwritten: HashSet::new(),
+            due: VecDeque::new(),
+            open: OpenCounts::default(),
         }
     }
 
     pub(super) fn hashes(&self) -> usize {
-        self.reports.len() + self.references + self.findings.len()
+        self.reports.hashes() + self.findings.len() + self.workloads.hashes()
     }
 
     pub(super) const fn open(&self) -> &OpenCounts {
         &self.open
     }
 
-    /// Returns whether a report carries a finding that has no Observation.
+    /// Returns whether a report has a finding that has no Observation, or one that another mapping has written.
     pub(super) fn lacks_findings(&self) -> bool {
-        self.carriers.len() > self.carried_findings
+        !self.unwritten.is_empty()
     }
 
-    pub(super) fn has_wrong_labels(&self) -> bool {
-        !self.wrong.is_empty()
+    /// Returns whether a correction is due, or has been written and may have to be repeated.
+    pub(super) fn has_corrections(&self, now: Millis) -> bool {
+        let awaits_retry = |it: &Doubt| it.write_at > it.due_at && it.write_at >= now;
+        !self.due.is_empty() || self.doubts.values().any(awaits_retry)
     }
 
-    /// Stores the `names` of a report's findings. Unless they are complete, it also keeps its earlier ones.
-    pub(super) fn put_report(
-        &mut self,
-        uid: &str,
-        (names, is_complete): (&[String], bool),
-        written_at: Millis,
-        now: Millis,
-    ) {
-        let earlier = self
-            .reports
-            .remove(&key_of(uid))
-            .map(|it| it.findings)
-            .unwrap_or_default();
-        let kept = earlier.iter().copied().filter(|_| !is_complete);
-        let findings: BTreeSet<_> = names.iter().map(|name| key_of(name)).chain(kept).collect();
-        let findings: Box<[_]> = findings.into_iter().collect();
-        self.references += findings.len();
-        for key in &findings {
-            let carriers = self.carriers.entry(*key).or_default();
-            self.carried_findings += usize::from(*carriers == 0 && self.findings.contains_key(key));
-            *carriers += 1;
-            self.review(*key, now);
+    pub(super) fn put_report(&mut self, uid: &str, survey: &Survey, now: Millis) {
+        let earlier = self.reports.put(Key::of(uid), survey);
+        for name in &survey.kept {
+            self.review(Key::of(name), now);
         }
-        self.reports.insert(
-            key_of(uid),
-            Report {
-                findings,
-                is_listed: true,
-            },
-        );
-        self.release(&earlier, now);
-        if Some(written_at) > self.report_written_at {
-            self.report_written_at = Some(written_at);
-            for findings in std::mem::take(&mut self.deleted) {
-                self.release(&findings, now);
-            }
-        }
+        self.release(earlier, now);
     }
 
     pub(super) fn delete_report(&mut self, uid: &str, now: Millis) {
-        if let Some(report) = self.reports.remove(&key_of(uid)) {
-            self.on_report_deleted(report, now);
-        }
+        let report = self.reports.remove(Key::of(uid));
+        self.release(report, now);
     }
 
-    fn on_report_deleted(&mut self, report: Report, now: Millis) {
-        if self
-            .report_written_at
-            .is_some_and(|at| now.since(at) <= SILENT_AFTER)
-        {
-            self.release(&report.findings, now);
-        } else if !report.findings.is_empty() {
-            self.deleted.push(report.findings);
-        }
-    }
-
-    fn release(&mut self, findings: &[Key], now: Millis) {
-        self.references -= findings.len();
-        for key in findings {
-            if let Entry::Occupied(mut carriers) = self.carriers.entry(*key) {
-                *carriers.get_mut() -= 1;
-                if *carriers.get() == 0 {
-                    carriers.remove();
-                    self.carried_findings -= usize::from(self.findings.contains_key(key));
-                }
+    fn release(&mut self, report: Option<Report>, now: Millis) {
+        let Some(report) = report else {
+            return;
+        };
+        for key in report.kept {
+            self.review(key, now);
+            if let Some(doubt) = self.doubts.get_mut(&key) {
+                (doubt.was_carried, doubt.last_scope) = (true, report.scope);
             }
-            self.review(*key, now);
         }
     }
 
     pub(super) fn begin_list_of_reports(&mut self) {
-        self.reports
-            .values_mut()
-            .for_each(|it| it.is_listed = false);
+        self.reports.begin_list();
     }
 
     pub(super) fn end_list_of_reports(&mut self, now: Millis) {
-        let gone: Vec<_> = self.reports.extract_if(|_, it| !it.is_listed).collect();
-        for (_, report) in gone {
-            self.on_report_deleted(report, now);
+        for uid in self.reports.unlisted() {
+            let report = self.reports.remove(uid);
+            self.release(report, now);
         }
     }
 
-    /// `open` has the resource's namespace and the severity, unless the finding is marked as absent.
-    pub(super) fn put_finding(&mut self, name: &str, open: Option<(&str, Severity)>, now: Millis) {
-        let key = key_of(name);
-        let earlier = self.findings.remove(&key);
-        if earlier
-            .as_ref()
-            .is_some_and(|it| it.counted.is_some() != open.is_some())
-        {
-            self.wrong.remove(&key);
-        }
-        self.carried_findings += usize::from(earlier.is_none() && self.carriers.contains_key(&key));
+    pub(super) fn put_finding(&mut self, name: &str, stored: Stored<'_>, now: Millis) {
+        let stage = match stored {
+            Stored::Open(open) => {
+                let workload = open.workload.filter(|_| self.view == View::Scoped);
+                Stage::Open(Open {
+                    counted_in: self.open.add(open.namespace, open.severity),
+                    severity: open.severity,
+                    mapping: open.mapping,
+                    scope: open.scope.map(Key::of),
+                    workload: workload.map(|it| self.workloads.hold(it)),
+                    container: open.container.map(Key::of),
+                    window_end: open.window_end,
+                })
+            }
+            Stored::Untold(ended_at) => Stage::Untold(ended_at),
+            Stored::Ended => Stage::Ended,
+        };
+        let finding = Finding {
+            name: name.into(),
+            stage,
+            is_listed: true,
+        };
+        let earlier = self.findings.insert(Key::of(name), finding);
         self.uncount(earlier);
-        let counted = open.map(|(namespace, severity)| (self.count(namespace, severity), severity));
-        self.findings.insert(
-            key,
-            Finding {
-                name: name.into(),
-                counted,
-                is_listed: true,
-            },
-        );
+        self.review(Key::of(name), now);
+    }
+
+    pub(super) fn delete_finding(&mut self, name: &str, now: Millis) {
+        self.forget_finding(Key::of(name), now);
+    }
+
+    fn forget_finding(&mut self, key: Key, now: Millis) {
+        let finding = self.findings.remove(&key);
+        self.uncount(finding);
         self.review(key, now);
     }
 
-    pub(super) fn delete_finding(&mut self, name: &str) {
-        self.forget_finding(key_of(name));
-    }
-
-    fn forget_finding(&mut self, key: Key) {
-        self.wrong.remove(&key);
-        let finding = self.findings.remove(&key);
-        self.carried_findings -= usize::from(finding.is_some() && self.carriers.contains_key(&key));
-        self.uncount(finding);
+    fn uncount(&mut self, finding: Option<Finding>) {
+        if let Some(Stage::Open(open)) = finding.map(|it| it.stage) {
+            self.open.remove(&open.counted_in, open.severity);
+            if let Some(workload) = open.workload {
+                self.workloads.release(workload);
+            }
+        }
     }
 
     pub(super) fn begin_list_of_findings(&mut self) {
@@ -219,175 +275,156 @@ impl Ledger {
             .for_each(|it| it.is_listed = false);
     }
 
-    pub(super) fn end_list_of_findings(&mut self) {
+    pub(super) fn end_list_of_findings(&mut self, now: Millis) {
         let gone = self.findings.iter().filter(|(_, it)| !it.is_listed);
         for key in gone.map(|(key, _)| *key).collect::<Vec<_>>() {
-            self.forget_finding(key);
+            self.forget_finding(key, now);
         }
     }
 
-    /// Returns the namespace under which the finding is counted.
-    fn count(&mut self, namespace: &str, severity: Severity) -> Arc<str> {
-        let has_room = self.open.len() < MAX_NAMESPACES || self.open.contains_key(namespace);
-        let namespace = if has_room {
-            namespace
-        } else {
-            OTHER_NAMESPACES
-        };
-        let known = self.open.get_key_value(namespace);
-        let namespace = known.map_or_else(|| namespace.into(), |(it, _)| Arc::clone(it));
-        *self
-            .open
-            .entry(Arc::clone(&namespace))
-            .or_default()
-            .entry(severity)
-            .or_default() += 1;
-        namespace
-    }
-
-    fn uncount(&mut self, finding: Option<Finding>) {
-        if let Some((namespace, severity)) = finding.and_then(|it| it.counted)
-            && let Some(counts) = self.open.get_mut(&namespace)
-        {
-            counts.entry(severity).and_modify(|count| *count -= 1);
-            counts.retain(|_, count| *count > 0);
-            if counts.is_empty() {
-                self.open.remove(&namespace);
-            }
-        }
-    }
-
+    /// Brings `unwritten` and `doubts` up to date for one finding.
     fn review(&mut self, key: Key, now: Millis) {
-        let is_present = !self.sees_reports || self.carriers.contains_key(&key);
-        match self.findings.get(&key) {
-            Some(finding) if finding.counted.is_some() != is_present => {
-                self.wrong.entry(key).or_insert_with(|| {
-                    if is_present {
-                        now
-                    } else {
-                        now.plus(ABSENT_AFTER)
-                    }
-                });
+        let stage = self.findings.get(&key).map(|it| &it.stage);
+        let is_carried = self.reports.carry(key);
+        let is_written = match stage {
+            Some(Stage::Open(open)) => open.mapping == Mapping::Present,
+            Some(Stage::Untold(_) | Stage::Ended) => true,
+            None => false,
+        };
+        if is_carried && !is_written {
+            self.unwritten.insert(key);
+        } else {
+            self.unwritten.remove(&key);
+        }
+        let (kind, due_at) = match stage {
+            Some(Stage::Open(_)) if !is_carried && self.view != View::Webhook => {
+                (DoubtKind::Lacking, now.plus(JUDGED_AFTER))
             }
-            Some(_) | None => drop(self.wrong.remove(&key)),
+            Some(Stage::Untold(_) | Stage::Ended) if is_carried => (DoubtKind::Returned, now),
+            Some(Stage::Untold(ended_at)) => {
+                let due_at = ended_at.plus(self.period / UNTOLD_FOR_ONE_IN);
+                (DoubtKind::Untold, due_at)
+            }
+            Some(Stage::Open(_) | Stage::Ended) | None => {
+                self.doubts.remove(&key);
+                return;
+            }
+        };
+        if self.doubts.get(&key).is_none_or(|it| it.kind != kind) {
+            let doubt = Doubt {
+                kind,
+                due_at,
+                write_at: due_at,
+                was_carried: false,
+                last_scope: None,
+            };
+            self.doubts.insert(key, doubt);
         }
     }
 
-    /// Returns up to `limit` findings whose label is to be written now, each with whether it is absent.
-    pub(super) fn take_corrections(&mut self, limit: usize, now: Millis) -> Vec<(Box<str>, bool)> {
-        let due = self.wrong.iter_mut().filter(|(_, at)| **at <= now);
-        let corrections = due.filter_map(|(key, at)| {
-            *at = now.plus(RETRY_AFTER);
-            let finding = self.findings.get(key)?;
-            Some((finding.name.clone(), finding.counted.is_some()))
-        });
-        corrections.take(limit).collect()
+    fn judge(&mut self, key: Key, doubt: Doubt, now: Millis) -> Verdict {
+        let end = |state| Verdict::Write(Correction::End(state, None));
+        let open = match (doubt.kind, self.findings.get(&key).map(|it| &it.stage)) {
+            _ if now < doubt.due_at => return Verdict::Wait,
+            (DoubtKind::Returned, _) => return Verdict::Write(Correction::Reopen),
+            (DoubtKind::Untold, _) => return Verdict::Write(Correction::Tell),
+            (DoubtKind::Lacking, Some(Stage::Open(open))) => open,
+            (DoubtKind::Lacking, _) => return Verdict::Wait,
+        };
+        if let Some(filter) = self.reports.filter_of(key) {
+            return Verdict::Write(Correction::End(State::Accepted, Some(Arc::clone(filter))));
+        }
+        let (mapping, scope) = if doubt.was_carried {
+            (Mapping::Present, doubt.last_scope)
+        } else {
+            (open.mapping, open.scope)
+        };
+        // 0.7.0 knew no `scope`, so only an Ingestor that has one is sure to have another mapping.
+        let is_foreign =
+            mapping == Mapping::Other || (mapping == Mapping::Unknown && self.view == View::Scoped);
+        // A mapping that fails on every report replaces nothing.
+        if is_foreign && self.reports.prove_mapping() {
+            return end(State::Replaced);
+        }
+        let look = |it| self.workloads.look((it, open.container), doubt.due_at, now);
+        let sight = open.workload.map_or(Sight::NeverSeen, look);
+        match (sight, self.reports.coverage(scope), open.workload) {
+            (Sight::Awaited, ..) => Verdict::Wait,
+            (Sight::Gone, ..) => end(State::Gone),
+            (_, Coverage::Complete, _) => end(State::Fixed),
+            // No scan could ever fix a finding without a scope, so its workload doesn't keep it.
+            (Sight::Exists | Sight::Unreadable, _, Some(workload)) if scope.is_some() => {
+                let is_due = is_renewal_due(Some(open.window_end), now, self.period);
+                Verdict::Unscanned {
+                    workload,
+                    is_renewed: is_due && sight == Sight::Exists,
+                }
+            }
+            // A scanner whose reports have all vanished is probably broken.
+            (_, Coverage::NoReport, _)
+                if self.view == View::Unscoped && !self.reports.is_empty() =>
+            {
+                Verdict::Write(Correction::EndUntold)
+            }
+            _ => Verdict::Wait,
+        }
+    }
+
+    /// Judges all findings that are in doubt, and returns the unscanned ones. Both watches must be current.
+    pub(super) fn assess(&mut self, now: Millis) -> Option<Unscanned> {
+        // While the first lists come in, nearly every finding is in one of these.
+        self.unwritten.shrink_to(self.unwritten.len() * 2);
+        let mut doubts = std::mem::take(&mut self.doubts);
+        doubts.shrink_to(doubts.len() * 2);
+        let (mut findings, mut since) = (0, HashMap::<Key, Millis>::new());
+        self.due = VecDeque::new();
+        for (key, doubt) in &doubts {
+            let may_write = now >= doubt.write_at;
+            match self.judge(*key, *doubt, now) {
+                Verdict::Write(_) if may_write => self.due.push_front(*key),
+                Verdict::Unscanned {
+                    workload,
+                    is_renewed,
+                } => {
+                    findings += 1;
+                    let earliest = since.entry(workload).or_insert(doubt.due_at);
+                    *earliest = doubt.due_at.min(*earliest);
+                    self.due.extend((is_renewed && may_write).then_some(*key));
+                }
+                Verdict::Write(_) | Verdict::Wait => {}
+            }
+        }
+        self.doubts = doubts;
+        let mut oldest: Vec<_> = since.into_iter().map(|(key, at)| (at, key)).collect();
+        oldest.sort_unstable();
+        let keys = oldest.iter().map(|(_, key)| *key);
+        let names = keys.clone().filter_map(|key| self.workloads.name(key));
+        let mut failures = keys.filter_map(|key| self.workloads.failure(key));
+        (findings > 0).then(|| Unscanned {
+            findings,
+            workloads: names.take(Unscanned::WORKLOADS).collect(),
+            unreadable: failures.next().map(str::to_owned),
+        })
+    }
+
+    /// Returns the next correction that the last assessment has found, and that the evidence still calls for.
+    pub(super) fn next_correction(&mut self, now: Millis) -> Option<(Box<str>, Correction)> {
+        loop {
+            let key = self.due.pop_front()?;
+            let Some(doubt) = self.doubts.get(&key).copied() else {
+                continue;
+            };
+            let correction = match self.judge(key, doubt, now) {
+                Verdict::Write(correction) => correction,
+                Verdict::Unscanned { is_renewed, .. } if is_renewed => Correction::Renew,
+                Verdict::Unscanned { .. } | Verdict::Wait => continue,
+            };
+            let write_at = now.plus(RETRY_AFTER);
+            self.doubts.insert(key, Doubt { write_at, ..doubt });
+            return Some((self.findings.get(&key)?.name.clone(), correction));
+        }
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const OPEN: Option<(&str, Severity)> = Some(("shop", Severity::High));
-
-    const fn at(second: i64) -> Millis {
-        Millis(second * 1_000)
-    }
-
-    fn write(ledger: &mut Ledger, uid: &str, names: &str, second: i64) {
-        let names: Vec<_> = names.chars().map(String::from).collect();
-        ledger.put_report(uid, (&names, true), at(second), at(second));
-    }
-
-    /// Makes the corrections, and returns them: `-a` marks `a` as absent, and `+a` opens it again.
-    fn correct(ledger: &mut Ledger, second: i64) -> String {
-        let mut due = ledger.take_corrections(usize::MAX, at(second));
-        due.sort();
-        let apply = |(name, is_absent): (Box<str>, bool)| {
-            ledger.put_finding(&name, OPEN.filter(|_| !is_absent), at(second));
-            format!("{}{name}", if is_absent { '-' } else { '+' })
-        };
-        due.into_iter().map(apply).collect()
-    }
-
-    /// The report `one` carries `a` and `b`, and `two` carries `b`.
-    fn ledger() -> Ledger {
-        let mut ledger = Ledger::new(true);
-        ledger.put_finding("a", OPEN, at(0));
-        write(&mut ledger, "one", "ab", 0);
-        write(&mut ledger, "two", "b", 0);
-        assert!(ledger.lacks_findings());
-        ledger.put_finding("b", OPEN, at(0));
-        assert!(!ledger.lacks_findings() && !ledger.has_wrong_labels());
-        ledger
-    }
-
-    #[test]
-    fn a_finding_is_absent_ten_seconds_after_its_last_report_and_returns_at_once() {
-        let mut ledger = ledger();
-        write(&mut ledger, "one", "", 100);
-        assert_eq!(
-            [109, 110, 200].map(|it| correct(&mut ledger, it)),
-            ["", "-a", ""]
-        );
-        assert_eq!(ledger.open()["shop"][&Severity::High], 1);
-        write(&mut ledger, "three", "a", 300);
-        assert_eq!(correct(&mut ledger, 300), "+a");
-    }
-
-    #[test]
-    fn a_report_that_is_replaced_soon_or_unreadable_marks_nothing() {
-        let mut ledger = ledger();
-        ledger.delete_report("one", at(100));
-        write(&mut ledger, "next", "a", 109);
-        ledger.put_report("next", (&[], false), at(110), at(110));
-        assert_eq!(correct(&mut ledger, 200), "");
-    }
-
-    #[test]
-    fn a_silent_scanners_deleted_reports_count_until_it_writes_again() {
-        let mut ledger = ledger();
-        ledger.delete_report("one", at(601));
-        ledger.begin_list_of_reports();
-        ledger.put_report("two", (&["b".to_owned()], true), at(0), at(700));
-        ledger.end_list_of_reports(at(700));
-        assert_eq!(correct(&mut ledger, 1_000), "");
-        write(&mut ledger, "three", "", 1_000);
-        assert_eq!(correct(&mut ledger, 1_010), "-a");
-    }
-
-    #[test]
-    fn what_a_list_lacks_is_gone() {
-        let mut ledger = ledger();
-        ledger.begin_list_of_reports();
-        ledger.end_list_of_reports(at(1));
-        ledger.begin_list_of_findings();
-        ledger.put_finding("b", OPEN, at(1));
-        ledger.end_list_of_findings();
-        assert_eq!(correct(&mut ledger, 11), "-b");
-        assert_eq!((ledger.hashes(), ledger.open().len()), (1, 0));
-    }
-
-    #[test]
-    fn a_failed_write_is_repeated_and_a_webhooks_findings_are_never_absent() {
-        let mut ledger = Ledger::new(false);
-        ledger.put_finding("a", OPEN, at(0));
-        ledger.put_finding("b", None, at(0));
-        assert_eq!(ledger.take_corrections(9, at(0)), [("b".into(), false)]);
-        assert_eq!(
-            [9, 10, 99].map(|it| correct(&mut ledger, it)),
-            ["", "+b", ""]
-        );
-    }
-
-    #[test]
-    fn namespaces_beyond_the_limit_are_counted_together() {
-        let mut ledger = Ledger::new(false);
-        for number in 0..MAX_NAMESPACES + 7 {
-            let name = number.to_string();
-            ledger.put_finding(&name, Some((&name, Severity::Low)), at(0));
-        }
-        assert_eq!(ledger.open()[OTHER_NAMESPACES][&Severity::Low], 7);
-    }
-}
+mod tests;

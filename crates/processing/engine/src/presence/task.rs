@@ -1,65 +1,45 @@
-//! Runs the two watches of one Ingestor, and writes the labels that its ledger asks for.
+//! Runs the two watches of one Ingestor, and makes the reads and writes that its ledger asks for.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use kube::ResourceExt as _;
-use serde::Deserialize;
+use kube::{Client, ResourceExt as _};
 use tokio::time::MissedTickBehavior;
 
 use super::{
     board::{MAX_HASHES, Place},
+    counts::OpenCounts,
     full_watch::{FullWatch, Update},
-    ledger::{Ledger, OpenCounts},
+    ledger::{JUDGED_AFTER, Ledger, View},
     missing::{MissingFindings, Situation},
+    stored::Head,
+    workload::Workload,
+    workloads::Answer,
 };
 use crate::{retention::Backlog as _, shared::Shared};
-use api::{
-    Ingestor,
-    annotations::{ABSENT_LABEL, INGESTOR_UID, UNTIL_ABSENT_FOR},
-    observation::{Resource, Severity},
-};
+use api::{Ingestor, duration};
 use base::{
     IngestorUid, LogId, Millis, PackedHeaders, PayloadDigest, Position, Record, RecordId,
     SpecDigest,
 };
-use controllers::{Context, conditions::parse_time, watched};
+use controllers::{Context, watched};
 use decide::pipeline::Compiled;
 use feed::{Object, SourceError};
 use ops::kube::failure::Failure;
 
 const TICK: Duration = Duration::from_secs(1);
 
-/// Labels that are written at once. Each takes a place of the writer's limiter, which events need too.
+/// Corrections that are written at once. Each takes a place of the writer's limiter, which events need too.
 const MAX_WRITES: usize = 8;
+
+/// Workloads that are read at once. They take places of the limiter too.
+const MAX_READS: usize = 4;
 
 /// Pause of all writes after one has failed.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// Time after which a task that had too many hashes tries again.
 const RETRY_TOO_LARGE_AFTER: Duration = Duration::from_mins(10);
-
-/// The fields of a report or an Observation that the task reads.
-#[derive(Deserialize)]
-struct Head<Spec> {
-    metadata: Metadata,
-    spec: Option<Spec>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct Metadata {
-    name: String,
-    creation_timestamp: Option<String>,
-    labels: BTreeMap<String, String>,
-    annotations: BTreeMap<String, String>,
-}
-
-#[derive(Deserialize)]
-struct FindingSpec {
-    severity: Severity,
-    resource: Option<Resource>,
-}
 
 struct Task<'a> {
     shared: &'a Shared,
@@ -69,6 +49,12 @@ struct Task<'a> {
     /// `None` for a webhook, and while the spec doesn't compile.
     reports: Option<(FullWatch, Arc<Compiled>)>,
     is_watched: bool,
+    /// `dedup.untilAbsentFor`.
+    period: Duration,
+    mapping_hash: &'a str,
+    /// The client for workloads, and the users as whom it reads them.
+    reader: (&'a Client, &'a [String]),
+    reads: FuturesUnordered<BoxFuture<'a, (Workload, Millis, Answer)>>,
     findings: FullWatch,
     ledger: Ledger,
     writes: FuturesUnordered<BoxFuture<'a, Result<(), Failure>>>,
@@ -78,6 +64,7 @@ struct Task<'a> {
     round: u64,
     missing: MissingFindings,
     has_counted: bool,
+    first_assessed_at: Option<Millis>,
 }
 
 pub(super) async fn run(
@@ -88,6 +75,9 @@ pub(super) async fn run(
 ) -> ! {
     // The CRD refuses a period that can't be read.
     let round_interval_ms = watched::round_interval_ms(ingestor).unwrap_or(u64::MAX);
+    let period = ingestor.spec.dedup.until_absent_for.as_deref();
+    let period = period.and_then(|it| duration::parse(it).ok());
+    let period = period.unwrap_or_default();
     let namespace = ingestor.namespace().unwrap_or_default();
     let place = shared
         .presence
@@ -98,6 +88,14 @@ pub(super) async fn run(
         .get(SpecDigest::of(spec_text), || Some(spec_text.into()));
     let compiled = decider.ok().flatten().map(|it| it.compiled);
     let is_watched = ingestor.spec.source.informer.is_some();
+    let spec = compiled.as_deref().map(Compiled::spec);
+    let mapping_hash = spec.map(api::DecisionSpec::mapping_hash);
+    let view = match spec.and_then(|it| it.dedup.scope.as_ref()) {
+        _ if !is_watched => View::Webhook,
+        Some(_) => View::Scoped,
+        None => View::Unscoped,
+    };
+    let users = watched::object_users(context, ingestor);
     let mut is_too_large = false;
     loop {
         let task = Task {
@@ -109,22 +107,28 @@ pub(super) async fn run(
                 .map(FullWatch::new)
                 .zip(compiled.clone()),
             is_watched,
+            period,
+            mapping_hash: mapping_hash.as_deref().unwrap_or_default(),
+            reader: (&context.client, &users),
+            reads: FuturesUnordered::new(),
             findings: FullWatch::new(watched::observations(context, &namespace)),
-            ledger: Ledger::new(is_watched),
+            ledger: Ledger::new(view, period),
             writes: FuturesUnordered::new(),
             write_failure: None,
             round_interval_ms,
             round: shared.clock.now().0.unsigned_abs() / round_interval_ms,
             missing: MissingFindings::default(),
             has_counted: false,
+            first_assessed_at: None,
         };
         task.run_while_it_fits(is_too_large).await;
         is_too_large = true;
         place.hold(0);
         let problem = format!(
-            "fixed findings aren't marked or counted, since this core's Ingestors have more than {MAX_HASHES} findings and mentions of them in reports. Add a filter, or split the Ingestor by a labelSelector and add cores"
+            "findings aren't ended, reopened or counted, since this core's Ingestors have more than {MAX_HASHES} findings and mentions of them in reports. Add a filter, or split the Ingestor by a labelSelector and add cores"
         );
-        place.publish(&OpenCounts::new(), false, Some(problem));
+        place.publish(&OpenCounts::default(), false, Some(problem));
+        place.publish_unscanned(None);
         tokio::time::sleep(RETRY_TOO_LARGE_AFTER).await;
     }
 }
@@ -149,8 +153,14 @@ impl Task<'_> {
                     self.on_written(result);
                     self.start_writes();
                 }
+                Some((workload, asked_at, answer)) = self.reads.next() => {
+                    self.ledger.workloads.answered(&workload, asked_at, answer);
+                    self.start_reads();
+                }
                 _ = tick.tick() => {
                     self.begin_round_if_due();
+                    self.assess();
+                    self.start_reads();
                     self.start_writes();
                     was_too_large &= !self.is_current();
                     if !was_too_large {
@@ -166,6 +176,7 @@ impl Task<'_> {
         let round = self.shared.clock.now().0.unsigned_abs() / self.round_interval_ms;
         if round != self.round && self.is_current() {
             self.round = round;
+            self.ledger.workloads.retry_first_reads();
             self.reports
                 .iter_mut()
                 .for_each(|(watch, _)| watch.list_again());
@@ -173,65 +184,72 @@ impl Task<'_> {
     }
 
     async fn on_reports(&mut self, update: Update) {
-        let (reports, is_change) = match update {
+        let reports = match update {
             Update::ListBegins => return self.ledger.begin_list_of_reports(),
             Update::ListEnds => return self.ledger.end_list_of_reports(self.shared.clock.now()),
-            Update::Listed(reports) => (reports, false),
-            Update::Changed(reports) => (reports, true),
+            Update::Objects(reports) => reports,
         };
         for report in reports {
             let now = self.shared.clock.now();
             if report.gone {
                 self.ledger.delete_report(&report.uid, now);
             } else if let Some((_, compiled)) = &self.reports {
-                let written_at = if is_change {
-                    now
-                } else {
-                    created_at(&report).min(now)
-                };
-                let (names, is_complete) =
-                    compiled.observation_names(record_of(self.uid, &report, now));
-                self.ledger
-                    .put_report(&report.uid, (&names, is_complete), written_at, now);
+                let survey = compiled.survey(record_of(self.uid, &report, now));
+                self.ledger.put_report(&report.uid, &survey, now);
                 tokio::task::yield_now().await;
             }
         }
     }
 
     fn on_observations(&mut self, update: Update) {
+        let now = self.shared.clock.now();
         let observations = match update {
             Update::ListBegins => return self.ledger.begin_list_of_findings(),
             Update::ListEnds => {
                 self.has_counted = true;
-                return self.ledger.end_list_of_findings();
+                return self.ledger.end_list_of_findings(now);
             }
-            Update::Listed(observations) | Update::Changed(observations) => observations,
+            Update::Objects(observations) => observations,
         };
-        let now = self.shared.clock.now();
         for object in observations {
-            let Ok(Head::<FindingSpec> {
-                metadata,
-                spec: Some(spec),
-            }) = serde_json::from_slice(&object.body)
-            else {
+            let Ok(head) = serde_json::from_slice::<Head>(&object.body) else {
                 continue;
             };
-            let is_own_finding = metadata.annotations.contains_key(UNTIL_ABSENT_FOR)
-                && metadata
-                    .annotations
-                    .get(INGESTOR_UID)
-                    .is_some_and(|it| **it == *self.uid.0);
-            if object.gone || !is_own_finding {
-                self.ledger.delete_finding(&metadata.name);
-                continue;
+            match head.finding_of(self.uid, self.mapping_hash) {
+                Some(stored) if !object.gone => self.ledger.put_finding(head.name(), stored, now),
+                Some(_) | None => self.ledger.delete_finding(head.name(), now),
             }
-            let namespace = spec
-                .resource
-                .and_then(|it| it.namespace)
-                .unwrap_or_default();
-            let open = (!metadata.labels.contains_key(ABSENT_LABEL))
-                .then_some((&*namespace, spec.severity));
-            self.ledger.put_finding(&metadata.name, open, now);
+        }
+    }
+
+    fn assess(&mut self) {
+        if !self.is_current() {
+            return;
+        }
+        let now = self.shared.clock.now();
+        let unscanned = self.ledger.assess(now);
+        // A new task needs time to find what the last one has reported.
+        let first_at = *self.first_assessed_at.get_or_insert(now);
+        if unscanned.is_some() || now.since(first_at) >= JUDGED_AFTER * 2 {
+            self.place.publish_unscanned(unscanned);
+        }
+        if self.write_failure.is_some() && !self.ledger.has_corrections(now) {
+            self.write_failure = None;
+        }
+    }
+
+    fn start_reads(&mut self) {
+        let (shared, (client, users)) = (self.shared, self.reader);
+        while self.reads.len() < MAX_READS
+            && let Some(workload) = self.ledger.workloads.next_read()
+        {
+            let read = async move {
+                let _permit = Arc::clone(&shared.limiter).acquire().await;
+                let asked_at = shared.clock.now();
+                let answer = workload.read(client, users).await;
+                (workload, asked_at, answer)
+            };
+            self.reads.push(read.boxed());
         }
     }
 
@@ -253,15 +271,16 @@ impl Task<'_> {
         if is_paused || !self.is_current() || !shared.is_ours(uid) {
             return;
         }
-        for (name, is_absent) in self
-            .ledger
-            .take_corrections(MAX_WRITES - self.writes.len(), now)
+        let period = self.period;
+        while self.writes.len() < MAX_WRITES
+            && let Some((name, correction)) = self.ledger.next_correction(now)
         {
             let write = async move {
                 let _permit = Arc::clone(&shared.limiter).acquire().await;
-                shared
-                    .writer
-                    .mark_finding((namespace, &name), is_absent, || shared.is_ours(uid))
+                let is_ours = || shared.is_ours(uid);
+                let writer = &shared.writer;
+                writer
+                    .correct_finding((namespace, &name), (correction, period), is_ours)
                     .await
             };
             self.writes.push(write.boxed());
@@ -270,7 +289,7 @@ impl Task<'_> {
 
     fn on_written(&mut self, result: Result<(), Failure>) {
         let failures = self.write_failure.take().map_or(0, |(.., count)| count);
-        // A renewal or the sweep came first. The ledger asks again if the label is still wrong.
+        // A renewal or the sweep came first. The ledger asks again if the state is still wrong.
         let failure = result
             .err()
             .filter(|it| !matches!(it.cause.code(), Some(404 | 409)));
@@ -306,9 +325,6 @@ impl Task<'_> {
         {
             self.shared.sources.request_round(self.uid);
         }
-        if !self.ledger.has_wrong_labels() {
-            self.write_failure = None;
-        }
         let problem = if lacks_room {
             let fate = if self.is_watched {
                 "are skipped"
@@ -323,19 +339,19 @@ impl Task<'_> {
             Some("findings were skipped at the limit of Observations. There is room again, and the reports will be read again".to_owned())
         } else if let Some((_, failure, 2..)) = &self.write_failure {
             Some(format!(
-                "the label {ABSENT_LABEL} can't be written, and is tried again: {failure}"
+                "the state of a finding can't be written, and is tried again: {failure}"
             ))
         } else if let Some(SourceError::Lost(why) | SourceError::Refused(why)) =
             self.findings.error()
         {
             Some(format!(
-                "fixed findings aren't marked, since Observations can't be watched: {why}"
+                "findings aren't ended or reopened, since Observations can't be watched: {why}"
             ))
         } else {
             None
         };
         // The counts of half a list would look like a drop.
-        let none = OpenCounts::new();
+        let none = OpenCounts::default();
         let open = if self.has_counted {
             self.ledger.open()
         } else {
@@ -343,12 +359,6 @@ impl Task<'_> {
         };
         self.place.publish(open, self.missing.are_skipped, problem);
     }
-}
-
-fn created_at(report: &Object) -> Millis {
-    let head = serde_json::from_slice::<Head<serde::de::IgnoredAny>>(&report.body).ok();
-    head.and_then(|it| parse_time(&it.metadata.creation_timestamp?))
-        .unwrap_or_default()
 }
 
 /// Returns the event that a report becomes in a journal. The names of findings depend on neither its id nor its place.

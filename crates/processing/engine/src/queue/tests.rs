@@ -48,6 +48,7 @@ fn write(index: u32, name: &str, dedup: DedupKind) -> Verdict {
         annotations: BTreeMap::new(),
         spec: serde_json::from_value(spec).unwrap(),
         dedup,
+        update_on: None,
     }))
 }
 

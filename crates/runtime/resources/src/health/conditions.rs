@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+mod findings;
 mod rules;
 
 use jiff::Timestamp;
@@ -140,6 +141,9 @@ struct Spec {
     placement: serde_json::Value,
     #[serde(default)]
     output: serde_json::Value,
+    #[serde(default)]
+    dedup: serde_json::Value,
+    mapping: Option<String>,
 }
 
 impl Spec {
@@ -175,6 +179,7 @@ struct Status {
     orphaned_dead_letters: Option<i64>,
     sent: Option<i64>,
     to: Option<String>,
+    unscanned: Option<api::ingestor::Unscanned>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -242,12 +247,15 @@ impl Object {
                 &message,
             )
         });
+        let findings = findings::judge(&self.spec, &self.status)
+            .map(|(summary, reason, message)| problem((Level::Warning, summary), reason, &message));
         skipped
             .into_iter()
             .chain(judged)
             .chain(refusing)
             .chain(unsigned)
             .chain(doubled)
+            .chain(findings)
             // Dead letters can last for days, and drift can prevent the failover. Neither may hide the others.
             .min_by_key(|it| {
                 (
