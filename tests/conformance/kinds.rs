@@ -266,7 +266,7 @@ pub(crate) async fn observation_status_is_free(t: &Bench) {
     }
 }
 
-/// Observations can be selected by severity, category and event type, also in combination.
+/// Observations can be selected by their selectable fields, also in combination. One without a state has no state's value.
 pub(crate) async fn observations_are_selectable(t: &Bench) {
     install(t).await;
     for (name, severity, event) in [
@@ -278,11 +278,19 @@ pub(crate) async fn observations_are_selectable(t: &Bench) {
         body["metadata"]["name"] = name.into();
         body["spec"]["severity"] = severity.into();
         body["spec"]["eventType"] = event.into();
+        if name == "b" {
+            body["spec"]["resource"] = json!({ "namespace": "shop" });
+            body["spec"]["lifecycle"] =
+                json!({ "id": "b", "state": "Open", "openedAt": "2026-11-23T10:00:00Z" });
+        }
         create(t, "observations", &body).await.created();
     }
     for (selector, expected) in [
         ("spec.severity%3Dhigh", vec!["a", "c"]),
         ("spec.eventType%3Dpush", vec!["a", "b"]),
+        ("spec.resource.namespace%3Dshop", vec!["b"]),
+        ("spec.lifecycle.state%3DOpen", vec!["b"]),
+        ("spec.lifecycle.state%21%3DOpen", vec!["a", "c"]),
         (
             "spec.category%3Dsecurity%2Cspec.severity%3Dhigh%2Cspec.eventType%3Dpush",
             vec!["a"],

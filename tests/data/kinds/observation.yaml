@@ -30,6 +30,14 @@ creates:
     set: { spec: { category: null } }
     refused: spec.category
     says: Required
+  - name: a state of a later release
+    set: { spec: { lifecycle: { id: a, state: Muted, openedAt: "2026-11-23T10:00:00Z", endedAt: "2026-11-24T10:00:00Z", changedAt: "2026-11-24T10:00:00.123000Z", by: ada } } }
+  - name: an end needs its time
+    set: { spec: { lifecycle: { id: a, state: Fixed, openedAt: "2026-11-23T10:00:00Z" } } }
+    refused: spec.lifecycle.endedAt
+  - name: what is open has no end
+    set: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z", endedAt: "2026-11-24T10:00:00Z", changedAt: "2026-11-24T10:00:00.123000Z", by: ada } } }
+    refused: spec.lifecycle.endedAt
   - name: severity is required
     set: { spec: { severity: null } }
     refused: spec.severity
@@ -136,6 +144,27 @@ updates:
     to: { spec: { severity: low } }
     refused: spec.severity
     says: is immutable
+  - name: a finding gets its lifecycle with a new severity and details
+    from: { spec: { details: { a: 1 } } }
+    to: { spec: { severity: low, details: { a: 2 }, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
+  - name: an alert's severity never changes
+    from: { spec: { ended: false, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
+    to: { spec: { severity: low } }
+    refused: spec.severity
+  - name: an alert's details never change
+    from: { spec: { ended: false, details: { a: 1 }, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
+    to: { spec: { details: { a: 2 } } }
+    refused: spec.details
+  - name: what is open ends
+    from: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
+    to: { spec: { lifecycle: { id: a, state: Fixed, openedAt: "2026-11-23T10:00:00Z", endedAt: "2026-11-24T10:00:00Z", changedAt: "2026-11-24T10:00:00.123000Z", by: ada } } }
+  - name: lifecycle may go
+    from: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
+    to: { spec: { lifecycle: null } }
+  - name: the id of a lifecycle never changes
+    from: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
+    to: { spec: { lifecycle: { id: b } } }
+    refused: spec.lifecycle.id
   - name: eventType never changes
     from: {}
     to: { spec: { eventType: other } }

@@ -47,11 +47,17 @@ impl Alerts {
     }
 
     /// Waits until all events are processed. Returns the field `ended` of the Observations, the oldest first.
+    /// Only the last may be open.
     async fn changes(&self) -> Vec<bool> {
         self.bench.finished_in(0).await;
         self.bench.finished_in(1).await;
         let mut all = self.bench.observations().await;
-        all.sort_by_key(|made| made.resource_version().unwrap().parse::<u64>().unwrap());
+        all.sort_by_key(|made| made.annotations()["zen.io/received-at"].clone());
+        for (place, made) in (1..).zip(&all) {
+            let must_be_open = place == all.len() && made.spec.ended == Some(false);
+            let lifecycle = made.spec.lifecycle.as_ref().unwrap();
+            assert_eq!(lifecycle.is_open(), must_be_open, "number {place}");
+        }
         all.iter().map(|one| one.spec.ended.unwrap()).collect()
     }
 }
@@ -101,7 +107,7 @@ async fn changes_come_once_despite_faults() {
         let mut expected = Vec::new();
         for second in 0..15 {
             let (gateway, ended) = (random.index(2), random.below(2) == 1);
-            let verb = [Verb::Create, Verb::Get][random.index(2)];
+            let verb = [Verb::Create, Verb::Get, Verb::List, Verb::Update][random.index(4)];
             let faults = alerts.bench.faults();
             faults.plan(random.index(3), observations(verb), Fault::AnswerLost);
             alerts.accept(gateway, second, ended).await;

@@ -147,6 +147,14 @@ pub fn alert_label(ingestor: &Identity, spec: &ObservationSpec) -> String {
     hash(&[ingestor.uid.as_bytes(), b"alert-label", alert.as_bytes()])
 }
 
+/// Returns the `lifecycle.id` of an alarm that Zen Fabric raises about the Ingestor with this UID. Its silence and its
+/// failing hook have the same resource, and differ in their type.
+#[must_use]
+pub fn alarm_id(ingestor_uid: &str, spec: &ObservationSpec) -> String {
+    let alarm = serde_json::json!([spec.event_type, spec.alert_identity()]).to_string();
+    hash(&[ingestor_uid.as_bytes(), b"alarm", alarm.as_bytes()])
+}
+
 fn build_name(ingestor: &Identity, fields: &[&[u8]]) -> String {
     let prefix = ingestor
         .name

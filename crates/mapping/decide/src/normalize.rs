@@ -257,6 +257,7 @@ impl Normalizer {
             event_type,
             detected_at: Time(draft.detected_at),
             ended: draft.ended,
+            lifecycle: None,
             resource: draft.resource,
             details: self.stored_details(&draft.details, evaluation),
             count: 1,

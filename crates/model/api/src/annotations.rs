@@ -24,6 +24,10 @@ pub const SCOPE: &str = "zen.io/scope";
 pub const MAPPING: &str = "zen.io/mapping";
 /// Annotation on a finding: the `detectedAt` of the last item from which `dedup.updateOn` has taken its details.
 pub const UPDATED_FROM: &str = "zen.io/updated-from";
+/// Annotation on a finding: time at which it was last reopened, as RFC 3339. Rules act on that change, and on no other.
+pub const REOPENED_AT: &str = "zen.io/reopened-at";
+/// Annotation on a proposal or an alarm of Zen Fabric: the remediation or Ingestor whose state it reports, as `name/UID`.
+pub const SUBJECT: &str = "zen.io/subject";
 /// Annotation on an Observation: W3C `traceparent` of the request that brought the event.
 pub const TRACEPARENT: &str = "zen.io/traceparent";
 /// Annotation on an Observation: number of Destinations through which its event has come.
@@ -55,7 +59,7 @@ pub const SOURCE_LABEL: &str = "zen.io/source";
 pub const EVENT_LABEL: &str = "zen.io/event";
 /// Label on an Observation, with `dedup.requireBeginning`: a hash that an alert's beginnings and ends share.
 pub const ALERT_LABEL: &str = "zen.io/alert";
-/// Label on an Observation that has `ended`, and on a remediation for its beginning: a hash that an alert's beginnings and ends share.
+/// Label on an Observation, and on a remediation for it: its `lifecycle.id`, which an alert's beginnings and ends share.
 pub const ALERT_ID_LABEL: &str = "zen.io/alert-id";
-/// Label on a finding, with the value `true`: no watched report has it any more.
+/// Label on a finding, with the value `true`: it has ended.
 pub const ABSENT_LABEL: &str = "zen.io/absent";

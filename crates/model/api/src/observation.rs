@@ -24,7 +24,7 @@ use super::{
 /// Maximum number of entries in an Observation's `details`. Their size in bytes has a limit of its own.
 const DETAILS_MEMBERS: usize = 1_024;
 
-/// An event in a uniform format, whatever its sender was. Once it is written, only the counts of an aggregate change.
+/// An event in a uniform format, whatever its sender was. Once it is written, only its `lifecycle`, the counts of an aggregate, and the severity and details of a finding change.
 #[derive(CustomResource, JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[kube(
     group = "zen.watcher.io",
@@ -40,6 +40,8 @@ const DETAILS_MEMBERS: usize = 1_024;
     selectable = ".spec.severity",
     selectable = ".spec.category",
     selectable = ".spec.eventType",
+    selectable = ".spec.lifecycle.state",
+    selectable = ".spec.resource.namespace",
     printcolumn(
         name = "Severity",
         type_ = "string",
@@ -71,16 +73,22 @@ const DETAILS_MEMBERS: usize = 1_024;
         json_path = ".spec.resource.name"
     ),
     printcolumn(
+        name = "Resource-NS",
+        type_ = "string",
+        description = "The namespace of what it is about.",
+        json_path = ".spec.resource.namespace"
+    ),
+    printcolumn(
         name = "Count",
         type_ = "integer",
         description = "How many events it stands for.",
         json_path = ".spec.count"
     ),
     printcolumn(
-        name = "Absent",
+        name = "State",
         type_ = "string",
-        description = "True for a finding that no watched report has any more.",
-        json_path = ".metadata.labels.zen\\.io/absent"
+        description = "Open, or why it has ended. A plain event has no state.",
+        json_path = ".spec.lifecycle.state"
     ),
     printcolumn(
         name = "Age",
@@ -122,7 +130,8 @@ const DETAILS_MEMBERS: usize = 1_024;
 #[schemars(extend("x-kubernetes-validations" = [
     immutable_optional("ended"),
     immutable_optional("resource"),
-    immutable_optional("details"),
+    immutable_unless_updatable("severity"),
+    immutable_unless_updatable("details"),
     immutable_optional("ttlSecondsAfterCreation"),
     rule_at(
         ".firstSeen",
@@ -152,7 +161,6 @@ pub struct ObservationSpec {
     #[schemars(extend("x-kubernetes-validations" = [immutable()]))]
     pub category: Category,
     /// Severity of the event: critical, high, medium, low or info.
-    #[schemars(extend("x-kubernetes-validations" = [immutable()]))]
     pub severity: Severity,
     /// Type of the event, in lower-case letters, digits and `_`.
     #[schemars(
@@ -171,6 +179,7 @@ pub struct ObservationSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<bool>,
     /// State of a finding, an alert, a proposal or a failing delivery. Absent in plain events.
+    // No rule demands that it stays: 0.7.0 drops it in each update.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lifecycle: Option<Lifecycle>,
     /// The Kubernetes object or other thing that the event is about.
@@ -209,7 +218,7 @@ pub struct ObservationSpec {
         )
     )]
     pub applied: Vec<Applied>,
-    /// Seconds after its creation until this Observation is removed. Absent: it stays.
+    /// Seconds until this Observation is removed. They count from `lifecycle.endedAt`, or without it from the creation. An open finding, proposal or failing delivery stays until it ends. Absent: it stays.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = TTL_MIN_SECONDS, max = TTL_MAX_SECONDS))]
     pub ttl_seconds_after_creation: Option<u32>,
@@ -249,10 +258,19 @@ impl Default for ObservationSpec {
     }
 }
 
+/// Returns the CEL rule that a field changes only where `dedup.updateOn` may change it: with `lifecycle`, and without
+/// `ended`.
+fn immutable_unless_updatable(field: &str) -> serde_json::Value {
+    let expression = format!(
+        "(has(self.lifecycle) && !has(self.ended)) || (has(self.{field}) == has(oldSelf.{field}) && (!has(self.{field}) || self.{field} == oldSelf.{field}))"
+    );
+    rule_at(&format!(".{field}"), &expression, "is immutable")
+}
+
 /// Returns the schema of `details`, which may have any form. The writer cuts them to
 /// [`super::limits::DETAILS_BYTES`], because a schema can't limit a size in bytes.
 ///
-/// `details` are immutable, with one gap: kube-apiserver sees no change if an update replaces top-level keys by the
+/// Their immutability has one gap: kube-apiserver sees no change if an update replaces top-level keys by the
 /// same number of other keys. No CEL rule can prevent that, because rules can't see keys that have no schema. The
 /// conformance suite tests this behaviour.
 fn details(_: &mut schemars::SchemaGenerator) -> schemars::Schema {

@@ -1,4 +1,4 @@
-//! Defines the engine's metrics. Labels are words from enums and names of gateways, never of users' objects.
+//! Defines the engine's metrics. Labels are words from enums and names of gateways. Only `open` has users' names.
 
 use std::time::Duration;
 
@@ -41,6 +41,8 @@ pub struct Metrics {
     pub width: IntGauge,
     observations: IntGauge,
     observations_limit: IntGauge,
+    /// Open Observations of the whole cluster at this core's last sweep, by source and severity.
+    pub(crate) open: IntGaugeVec,
     /// Number of expressions of Ingestors that failed on an event.
     pub expression_errors: IntCounter,
     pub(crate) truncated: IntCounter,
@@ -104,6 +106,7 @@ impl Metrics {
                 "engine_observations_limit",
                 "Observations from which on events of the namespaces with the most of them wait.",
             )?,
+            open: add.put(open_gauge()?)?,
             expression_errors: add.counter(
                 "engine_expression_errors_total",
                 "Expressions that failed on an event.",
@@ -193,6 +196,14 @@ impl Metrics {
     pub fn visible(&self, latency: Duration) {
         self.end_to_end.observe(latency.as_secs_f64());
     }
+}
+
+pub(crate) fn open_gauge() -> prometheus::Result<IntGaugeVec> {
+    let help = "Open findings, alerts, proposals and failing deliveries at this core's last sweep; every core reports all.";
+    IntGaugeVec::new(
+        Opts::new("open_observations", help),
+        &["source", "severity"],
+    )
 }
 
 pub(crate) fn set_gauge(gauge: &IntGauge, value: impl TryInto<i64>) {

@@ -1,15 +1,16 @@
-//! Removes Observations whose TTL has expired.
+//! Removes Observations whose TTL has expired, and counts those that are open.
 //!
 //! Each core lists all Observations, and removes those in its buckets. The bucket follows from the UID of the
-//! Observation's Ingestor, or else from its own. An Observation outlives its TTL in four cases:
+//! Observation's Ingestor, or else from its own. An Observation outlives its TTL in these cases:
 //! - Its record isn't committed yet. The record may be delivered again, and would create the
 //!   Observation anew.
 //! - It stands for a window that hasn't ended, or whose Ingestor still has an uncommitted record
 //!   from before the window's end. A late item would begin the window anew.
 //! - It counts events of a log that went away less than an hour ago. The log may come back and
 //!   still have these events.
-//! - It is a finding (`dedup.untilAbsentFor`), and its Ingestor has had no event since the end of its
-//!   window. A broken scanner must not make the cluster look clean.
+//! - It is an open finding (`dedup.untilAbsentFor`). That becomes `Unreported` at the end of its window, but only
+//!   once its Ingestor has had a later event: a broken scanner must not make the cluster look clean.
+//! - It is an open proposal or alarm of Zen Fabric itself, which will end it.
 //!
 //! Lists are expensive where there are many Observations, and every replica makes them. So a replica that owns a third
 //! of the buckets lists a third as often, and after a long sweep the pause is long, too. An Observation may therefore
@@ -19,6 +20,8 @@
 
 pub mod due;
 mod shared_census;
+mod states;
+mod tally;
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,15 +30,18 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{metrics::Metrics, writer::Writer};
-use api::annotations::{INGESTOR_UID, UNTIL_ABSENT_FOR};
+use api::annotations::INGESTOR_UID;
 use base::{BUCKETS, IngestorUid, LogId, Millis, RecordId, backoff::doubled, time::Clock};
-use controllers::{conditions::parse_time, ingestors::Ingestors};
+use controllers::{Context, conditions::parse_time};
 use ops::kube::failure::{Cause, Failure, Verb};
 use pacing::{limiter::Limiter, storage::Census};
 use resources::observations::Aging;
 
-use self::due::{Due, annotation, due};
 pub(crate) use self::shared_census::SharedCensus;
+use self::{
+    due::{Due, due},
+    tally::{OpenCounts, UnsettledSeries},
+};
 
 /// Maximum number of Observations in one page of a list. A page of small ones has about 1 MiB. For each page, the
 /// API server also copies a pointer to every Observation that follows.
@@ -71,7 +77,7 @@ pub struct Sweeper {
     metrics: Metrics,
     limiter: Arc<Limiter>,
     shared_census: Option<SharedCensus>,
-    ingestors: Option<Arc<Ingestors>>,
+    context: Arc<Context>,
 }
 
 /// The pause after a sweep is this many times as long as the sweep, so that sweeping takes a twentieth of the time.
@@ -133,13 +139,17 @@ async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
             sweeper.writer.quota().sweep_needed().await;
         };
         let is_needed = tokio::time::timeout(wait, needed_early).await.is_ok();
+        if sweeper.backlog.buckets() == 0 {
+            // It never gets a turn, so its counts would stay for ever.
+            sweeper.metrics.open.reset();
+        }
         if !is_needed && !schedule.take_turn(sweeper.backlog.buckets()) {
             early_pause = early_pause.saturating_sub(wait);
             wait = interval;
             continue;
         }
         let started_at = sweeper.clock.instant();
-        let swept = sweeper.sweep().await;
+        let swept = Box::pin(sweeper.sweep()).await;
         let took = sweeper
             .clock
             .instant()
@@ -165,19 +175,23 @@ async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
 #[derive(Debug, Default)]
 pub struct Swept {
     pub removed: u64,
-    /// Number of Observations that stay although their TTL has expired: their deletion failed.
+    /// Number of Observations that couldn't be deleted, or given their state.
     pub failed: u64,
-    /// Why the first of the failed deletions of Observations in this sweep failed; `None`: none did.
+    /// Why the first of them failed.
     pub first: Option<Failure>,
 }
 
 impl Swept {
-    /// Warns, with the first error, if this sweep couldn't delete some of the Observations whose TTL has expired.
+    fn note(&mut self, failure: Failure) {
+        self.failed += 1;
+        self.first.get_or_insert(failure);
+    }
+
     fn log_failures(&self) {
         if let Some(failure) = &self.first {
             warn!(
                 %failure, failed = self.failed, removed = self.removed,
-                "observations whose time is over could not be removed; the next sweep tries again"
+                "observations whose time is over could not be removed, or states could not be written; the next sweep tries again"
             );
         }
     }
@@ -191,37 +205,28 @@ enum Removal {
 }
 
 impl Sweeper {
-    /// Creates a sweeper that deletes through `writer`, each time with a permit of `limiter`.
-    #[must_use]
-    pub const fn new(
+    /// Creates a sweeper that writes through `writer`, each time with a permit of `limiter`.
+    pub(crate) fn new(
         writer: Writer,
         backlog: Arc<dyn Backlog>,
-        clock: Arc<dyn Clock>,
+        context: Arc<Context>,
         metrics: Metrics,
         limiter: Arc<Limiter>,
     ) -> Self {
         Self {
             writer,
             backlog,
-            clock,
+            clock: Arc::clone(&context.clock),
             metrics,
             limiter,
             shared_census: None,
-            ingestors: None,
+            context,
         }
     }
 
     pub(crate) fn sharing(self, shared_census: Option<SharedCensus>) -> Self {
         Self {
             shared_census,
-            ..self
-        }
-    }
-
-    /// Lets the sweeper see when each Ingestor had its last event. Without that, it removes no findings.
-    pub(crate) fn with_ingestors(self, ingestors: Arc<Ingestors>) -> Self {
-        Self {
-            ingestors: Some(ingestors),
             ..self
         }
     }
@@ -234,6 +239,7 @@ impl Sweeper {
         let mut swept = Swept::default();
         let mut continue_token: Option<String> = None;
         let mut census = Census::default();
+        let (mut open, mut unsettled) = (OpenCounts::default(), UnsettledSeries::default());
         self.writer.quota().begin_sweep();
         loop {
             let list = self
@@ -243,8 +249,11 @@ impl Sweeper {
             let page = self.writer.call(Verb::List, list).await?;
             continue_token = page.next().map(str::to_owned);
             let now = earlier_clock(self.clock.now(), page.date());
+            let mut staying = Vec::new();
             for (object, bytes) in page.into_sized_items() {
-                let removal = if self.may_remove(&object, now).await {
+                let is_due = !self.will_be_ended(&object)
+                    && self.is_cleared(&object, due(&object, now)).await;
+                let removal = if is_due {
                     self.remove(&object).await
                 } else {
                     Removal::Skipped
@@ -256,31 +265,37 @@ impl Sweeper {
                         continue;
                     }
                     Removal::Skipped => {}
-                    Removal::Failed(failure) if affects_all_deletions(&failure) => {
+                    Removal::Failed(failure) if affects_all_writes(&failure) => {
                         return Err(failure);
                     }
-                    Removal::Failed(failure) => {
-                        swept.failed += 1;
-                        swept.first.get_or_insert(failure);
-                    }
+                    Removal::Failed(failure) => swept.note(failure),
                 }
                 let namespace = object.metadata.namespace.as_deref();
                 census.add(namespace.unwrap_or_default(), bytes);
+                staying.push(object);
+            }
+            self.write_states(&mut staying, now, &mut swept).await?;
+            for object in &staying {
+                open.add(object);
+                unsettled.add(object, |uid| self.backlog.is_ours(uid));
             }
             if continue_token.is_none() {
-                self.writer.quota().finish_sweep(census.clone());
-                if let Some(shared) = &self.shared_census {
-                    shared.store(&census, self.clock.now()).await;
-                }
-                return Ok(swept);
+                break;
             }
         }
+        self.writer.quota().finish_sweep(census.clone());
+        if let Some(shared) = &self.shared_census {
+            shared.store(&census, self.clock.now()).await;
+        }
+        open.publish(&self.metrics.open);
+        self.settle(unsettled, &mut swept).await?;
+        Ok(swept)
     }
 
-    /// Returns whether this core may delete an Observation now: its TTL has expired, and the core owns its bucket. With
-    /// `Due::Unless`, the event that created it must be finished too, as must all events from its deduplication window.
-    async fn may_remove(&self, object: &Aging, now: Millis) -> bool {
-        match due(object, now) {
+    /// Returns whether this core may do now what is `due`: it owns the Observation's bucket. With `Due::Unless`, the
+    /// event that created it must be finished too, as must all events from its deduplication window.
+    async fn is_cleared(&self, object: &Aging, due: Due) -> bool {
+        match due {
             Due::No => false,
             Due::Yes => self.backlog.is_ours(&sharding_uid(object)),
             Due::Unless {
@@ -293,8 +308,9 @@ impl Sweeper {
                 if !self.backlog.is_ours(&uid) {
                     return false;
                 }
-                let is_finding = annotation(object, UNTIL_ABSENT_FOR).is_some();
-                if is_finding && self.awaits_report(&uid, window_end) {
+                let lifecycle = object.spec.lifecycle.as_ref();
+                let has_end = lifecycle.is_some_and(|it| !it.is_open());
+                if object.is_finding() && !has_end && self.awaits_report(&uid, window_end) {
                     return false;
                 }
                 let oldest_pending = match self.backlog.oldest(&uid, &journals).await {
@@ -310,9 +326,10 @@ impl Sweeper {
 
     /// Returns whether a finding may be absent only because its Ingestor has had no event since `window_end`.
     fn awaits_report(&self, uid: &IngestorUid, window_end: Option<Millis>) -> bool {
-        let Some(ingestors) = self.ingestors.as_ref().filter(|it| it.is_complete()) else {
+        let ingestors = &self.context.ingestors;
+        if !ingestors.is_complete() {
             return true;
-        };
+        }
         let Some(ingestor) = ingestors.get(uid) else {
             return false;
         };
@@ -357,15 +374,14 @@ fn earlier_clock(local: Millis, server: Option<Millis>) -> Millis {
 
 /// Returns the UID that determines an Observation's bucket: that of its Ingestor, or without one its own.
 fn sharding_uid(object: &Aging) -> IngestorUid {
-    let annotations = object.metadata.annotations.as_ref();
-    let ingestor = annotations.and_then(|map| map.get(INGESTOR_UID));
-    let uid = ingestor.or(object.metadata.uid.as_ref());
-    IngestorUid(uid.map(String::as_str).unwrap_or_default().into())
+    let uid = object.annotation(INGESTOR_UID);
+    let uid = uid.or(object.metadata.uid.as_deref());
+    IngestorUid(uid.unwrap_or_default().into())
 }
 
-/// Returns whether every other deletion would fail too: the API server is unreachable, rejects the credentials, or
+/// Returns whether every other write would fail too: the API server is unreachable, rejects the credentials, or
 /// throttles. Other failures, such as a webhook's refusal, may concern one object alone.
-fn affects_all_deletions(failure: &Failure) -> bool {
+fn affects_all_writes(failure: &Failure) -> bool {
     match &failure.cause {
         Cause::Unreachable(_) => true,
         Cause::Refused { code, .. } => matches!(code, 401 | 429),

@@ -194,16 +194,19 @@ impl Handle {
             });
         self.spawn("engine: releases", enforce_release_deadlines(shared()));
         self.spawn("engine: standby", standby::run(shared()));
-        let statuses = report::run(shared(), context, options.status_writes_per_second);
+        let statuses = report::run(
+            shared(),
+            Arc::clone(&context),
+            options.status_writes_per_second,
+        );
         self.spawn("engine: status", statuses);
         let sweeper = retention::Sweeper::new(
             self.shared.writer.clone(),
             shared(),
-            Arc::clone(&self.shared.clock),
+            context,
             self.shared.metrics.clone(),
             Arc::clone(&self.shared.limiter),
-        )
-        .with_ingestors(Arc::clone(&self.shared.ingestors));
+        );
         let sweeps = retention::run(
             sweeper.sharing(shared_census),
             options.sweep_every,

@@ -1,7 +1,9 @@
 //! Writes the items of one or more events to an Observation in the API server, and returns the result of each item.
 //! It remembers no earlier writes, and recognises duplicates by the Observations that exist.
 
+mod alerts;
 mod calls;
+pub(crate) mod finding_state;
 mod findings;
 mod object;
 mod transitions;
@@ -16,7 +18,7 @@ use api::{
     drill,
 };
 use base::{Letter, time::Clock};
-use controllers::ObservationRoom as _;
+use controllers::destinations::Audience;
 use ops::{
     kube::failure::{Failure, Verb},
     telemetry::context,
@@ -39,6 +41,8 @@ pub struct Writer {
     metrics: Metrics,
     clock: Arc<dyn Clock>,
     quota: Arc<ObservationQuota>,
+    audience: Arc<Audience>,
+    turns: alerts::Turns,
     /// True if the result of each call may change how many writes this core makes at once.
     adapts_limiter: bool,
 }
@@ -78,12 +82,13 @@ pub enum Scope {
 const MAX_ROUNDS: usize = 4;
 
 impl Writer {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         observations: Observations,
         limiter: Arc<Limiter>,
         metrics: Metrics,
         clock: Arc<dyn Clock>,
         quota: Arc<ObservationQuota>,
+        audience: Arc<Audience>,
     ) -> Self {
         Self {
             observations,
@@ -91,6 +96,8 @@ impl Writer {
             metrics,
             clock,
             quota,
+            audience,
+            turns: alerts::Turns::default(),
             adapts_limiter: true,
         }
     }
@@ -222,19 +229,17 @@ impl Writer {
         }
     }
 
-    /// Creates an item's Observation with `spec` in its namespace (`home`), and counts it for the quota and metrics.
+    /// Creates an item's Observation with `spec` in its namespace (`home`).
     async fn create(
         &self,
         pending: &PendingItem,
         spec: ObservationSpec,
     ) -> Result<Stored, Failure> {
-        let (namespace, name) = (&*pending.home.namespace, pending.item.name.as_str());
-        let body = object::creation_body(pending, spec);
-        let request = self.observations.create_sized(namespace, name, body);
-        let (stored, bytes) = self.call(Verb::Create, request).await?;
-        self.quota.record_created(namespace, bytes);
-        self.record_latency(pending);
-        Ok(stored)
+        let new = object::observation(pending, spec);
+        match pending.alert_id() {
+            Some(id) => self.create_alert(pending, id, new).await,
+            None => self.store(pending, new).await,
+        }
     }
 
     /// Adds `items`, starting with `first`, to their aggregated Observation. A 404 (`BeginAnew`) creates it instead.
@@ -264,7 +269,7 @@ impl Writer {
     async fn add_to_aggregate(
         &self,
         items: &[PendingItem],
-        object: Observation,
+        mut object: Observation,
     ) -> Result<Vec<ItemOutcome>, Failure> {
         let no_annotations = BTreeMap::new();
         let annotations = object
@@ -279,16 +284,14 @@ impl Writer {
             .iter()
             .filter(|pending| !is_counted(pending))
             .collect();
-        let Some(first) = uncounted.first() else {
+        if uncounted.is_empty() {
             return Ok(outcomes);
-        };
-        let (namespace, name) = (&*first.home.namespace, first.item.name.as_str());
+        }
         let additions = uncounted
             .iter()
             .map(|pending| (pending.id, &pending.item.spec));
-        let body = object::aggregate_update_body(object, additions);
-        let updated = self.observations.update(namespace, name, body);
-        self.call(Verb::Update, updated).await?;
+        object.spec = aggregate::add(object.spec, additions);
+        self.update(object).await?;
         for pending in uncounted {
             self.record_latency(pending);
         }

@@ -20,10 +20,12 @@ pub const ABANDON_AFTER: Duration = WRITTEN.saturating_mul(2);
 /// event a little after it accepts it, and its clock may be late, each by less than this.
 const SETTLING_MS: i64 = 60_000;
 
-/// Returns whether an Observation's deduplication window may still get events: until a minute after its end.
+/// Returns whether an Observation's deduplication window may still get events: until a minute after its end. That of
+/// a finding closes with the evidence of its end.
 #[must_use]
 pub fn window_is_open(object: &Aging, now: Millis) -> bool {
-    let annotations = object.metadata.annotations.as_ref();
-    let end = annotations.and_then(|it| it.get(WINDOW_END)?.parse::<Timestamp>().ok());
-    end.is_some_and(|end| now.0 < end.as_millisecond().saturating_add(SETTLING_MS))
+    let end = object.annotation(WINDOW_END);
+    let end = end.and_then(|it| it.parse::<Timestamp>().ok());
+    !object.has_ended_by_evidence()
+        && end.is_some_and(|end| now.0 < end.as_millisecond().saturating_add(SETTLING_MS))
 }

@@ -10,5 +10,6 @@ pub mod logs;
 pub mod objects;
 pub mod observation_limit;
 pub mod observations;
+pub mod series;
 pub mod status;
 pub mod target;

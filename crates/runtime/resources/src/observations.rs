@@ -13,7 +13,11 @@ use kube::{Client, Resource as _};
 use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 
-use api::{Ingestor, Observation, observation::Applied};
+use api::{
+    Ingestor, Observation,
+    annotations::{ABSENT_LABEL, UNTIL_ABSENT_FOR},
+    observation::{Applied, Lifecycle, Severity, State},
+};
 use base::Millis;
 
 use ops::kube::{
@@ -56,17 +60,73 @@ pub struct StoredSpec {
     pub ended: Option<bool>,
 }
 
-/// The part of an Observation that is needed to delete old ones. The rest, which may be 64 KiB, isn't kept.
+/// The part of an Observation that is needed to count, end and delete it. The rest, which may be 64 KiB, isn't kept.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Aging {
     pub metadata: kube::core::ObjectMeta,
     pub spec: AgingSpec,
 }
 
+impl Aging {
+    #[must_use]
+    pub fn annotation(&self, name: &str) -> Option<&str> {
+        Some(self.metadata.annotations.as_ref()?.get(name)?)
+    }
+
+    #[must_use]
+    pub fn label(&self, name: &str) -> Option<&str> {
+        Some(self.metadata.labels.as_ref()?.get(name)?)
+    }
+
+    #[must_use]
+    pub fn is_open(&self) -> bool {
+        self.spec.lifecycle.as_ref().is_some_and(Lifecycle::is_open)
+    }
+
+    #[must_use]
+    pub fn is_finding(&self) -> bool {
+        self.annotation(UNTIL_ABSENT_FOR).is_some()
+    }
+
+    /// Returns whether it is a finding that hasn't ended. One that 0.7.0 has written has only the label for that.
+    #[must_use]
+    pub fn is_open_finding(&self) -> bool {
+        let lifecycle = self.spec.lifecycle.as_ref();
+        self.is_finding()
+            && lifecycle.map_or_else(|| self.label(ABSENT_LABEL).is_none(), Lifecycle::is_open)
+    }
+
+    /// Returns whether it is a finding whose end is more than a lack of reports.
+    #[must_use]
+    pub fn has_ended_by_evidence(&self) -> bool {
+        let lifecycle = self.spec.lifecycle.as_ref();
+        self.is_finding() && lifecycle.is_some_and(|it| !it.is_open() && !it.is(State::Unreported))
+    }
+
+    /// Returns the time from which its age counts: its end, or else its creation. An end that has waited in a journal
+    /// may be earlier than the creation.
+    #[must_use]
+    pub fn aging_since(&self) -> Option<Millis> {
+        let created = self.metadata.creation_timestamp.as_ref()?;
+        let ended = self
+            .spec
+            .lifecycle
+            .as_ref()
+            .and_then(|it| it.ended_at.as_ref());
+        let since = ended.map_or(created, |ended| ended.max(created));
+        Some(Millis(since.0.as_millisecond()))
+    }
+}
+
 /// The `spec` of an [`Aging`] Observation.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct AgingSpec {
+    pub source: String,
+    pub severity: Severity,
+    pub event_type: String,
+    pub ended: Option<bool>,
+    pub lifecycle: Option<Lifecycle>,
     pub ttl_seconds_after_creation: Option<u32>,
     /// For an Observation that counts events: the last item that it has counted from each journal.
     pub applied: Vec<Applied>,

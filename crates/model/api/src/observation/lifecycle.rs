@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     limits::{LABEL, SUBDOMAIN},
-    schema,
+    schema::{self, immutable, rule_at},
 };
 
 /// Field selector for everything that is open.
@@ -15,9 +15,17 @@ pub const OPEN_SELECTOR: &str = "spec.lifecycle.state=Open";
 /// Whether a finding, an alert, a proposal or a failing delivery is open, and why it has ended.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+#[schemars(extend("x-kubernetes-validations" = [rule_at(
+    ".endedAt",
+    "has(self.endedAt) == (self.state != 'Open')",
+    "must be set exactly if the state isn't Open",
+)]))]
 pub struct Lifecycle {
     /// Names the thing that is open. All its Observations and messages have it, and so does the label `zen.io/alert-id`.
-    #[schemars(length(min = 1, max = LABEL))]
+    #[schemars(
+        length(min = 1, max = LABEL),
+        extend("x-kubernetes-validations" = [immutable()])
+    )]
     pub id: String,
     /// `Open`, or the evidence by which it has ended. A finding ends as `Fixed`, `Gone`, `Accepted`, `Replaced` or `Unreported`, an alert as `Resolved` or `Replaced`, and a proposal as `Decided`, `Withdrawn` or `Expired`. Later releases may add states.
     #[schemars(length(min = 1, max = LABEL))]
@@ -42,6 +50,7 @@ pub struct Lifecycle {
 /// The values of [`Lifecycle::state`] that this release writes. The field is a string, so that it can read later ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum State {
+    /// Nothing has ended it.
     Open,
     /// A report has examined a finding's scope, and lacks it.
     Fixed,
@@ -64,6 +73,7 @@ pub enum State {
 }
 
 impl State {
+    /// Returns the value as it is stored.
     #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -82,6 +92,7 @@ impl State {
 }
 
 impl Lifecycle {
+    /// Returns the life cycle of something that has just begun.
     #[must_use]
     pub fn open(id: String, opened_at: Time) -> Self {
         Self {
@@ -94,11 +105,23 @@ impl Lifecycle {
         }
     }
 
+    /// Ends it. That is no news unless the caller also sets `changed_at`.
+    #[must_use]
+    pub fn ended(self, state: State, at: Time) -> Self {
+        Self {
+            state: state.as_str().to_owned(),
+            ended_at: Some(at),
+            ..self
+        }
+    }
+
+    /// Returns whether it has this state.
     #[must_use]
     pub fn is(&self, state: State) -> bool {
         self.state == state.as_str()
     }
 
+    /// Returns whether [`OPEN_SELECTOR`] lists it.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.is(State::Open)

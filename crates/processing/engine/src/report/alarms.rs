@@ -12,10 +12,7 @@ use std::{
 use tracing::warn;
 
 use super::notify::due_notifications;
-use crate::{
-    shared::Shared,
-    status::{incidents, is_silent, registration},
-};
+use crate::{shared::Shared, status::has_alarm};
 use api::{Ingestor, IngestorStatus};
 use base::IngestorUid;
 use controllers::{
@@ -61,11 +58,6 @@ impl OpenAlarms {
         let version = &ingestor.metadata.resource_version;
         // An alarm is raised before the status says so, so only a later version ends it.
         let is_older = |seen: &Arc<Ingestor>| seen.metadata.resource_version != *version;
-        let has_alarm = |status| {
-            is_silent(status)
-                || registration::has_failing_hook(status)
-                || incidents::has_open(status)
-        };
         if ingestor.status.as_ref().is_some_and(has_alarm) {
             self.alarmed.insert(uid.clone(), ingestor);
         } else if self.alarmed.get(uid).is_some_and(is_older) {

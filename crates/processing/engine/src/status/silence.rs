@@ -109,12 +109,12 @@ pub(super) fn notification_spec(
     let meta = &ingestor.metadata;
     let name = meta.name.as_deref().unwrap_or_default();
     json!({
-        "source": "zen-fabric", "category": "operations", "severity": "high", "eventType": event_type,
+        "source": notification::SOURCE, "category": "operations", "severity": "high", "eventType": event_type,
         "detectedAt": to_timestamp(now).to_string(), "ended": ended,
         "resource": {
             "apiVersion": "zen.watcher.io/v1", "kind": "Ingestor", "name": name, "namespace": meta.namespace,
         },
-        "details": { "summary": format!("{name}: {text}") },
+        "details": { "summary": format!("{name}: {text}"), "ingestor": name },
         "ttlSecondsAfterCreation": notification::TTL_SECONDS,
     })
 }
@@ -128,8 +128,15 @@ fn refusal_note(status: &IngestorStatus) -> Option<String> {
 }
 
 /// Returns whether a status says that the sender is silent.
-pub(crate) fn is_silent(status: &IngestorStatus) -> bool {
+fn is_silent(status: &IngestorStatus) -> bool {
     find_silent_condition(status).is_some_and(|silent| silent.status == "True")
+}
+
+/// Returns whether a status has an alarm that people know of: of a silent sender, a failing hook, or failing deliveries.
+pub(crate) fn has_alarm(status: &IngestorStatus) -> bool {
+    is_silent(status)
+        || super::registration::has_failing_hook(status)
+        || super::incidents::has_open(status)
 }
 
 /// Takes a change of the condition `Silent` back in `new`, since its notification waits. The same change is then

@@ -1,16 +1,49 @@
-//! Counts the writer's calls to the API server, and adapts the number of simultaneous writes to their results.
+//! Makes and counts the writer's calls to the API server, and adapts the number of simultaneous writes to their results.
 
 use std::time::Duration;
 
-use super::Writer;
+use kube::ResourceExt as _;
+
+use super::{Writer, object};
+use crate::queue::PendingItem;
+use api::Observation;
+use controllers::ObservationRoom as _;
 use ops::kube::failure::{Cause, Failure, Verb};
 use pacing::pace::Signal;
+use resources::observations::Stored;
 
 /// Longest pause of all writes after the API server answered 429. Priority and fairness asks for a second or so.
 /// Longer waits apply to single Ingestors, so that one mistaken answer can't stop everything.
 const MAX_PAUSE: Duration = Duration::from_secs(10);
 
 impl Writer {
+    /// Creates the Observation of an item, and counts it for the quota and metrics.
+    pub(super) async fn store(
+        &self,
+        pending: &PendingItem,
+        mut new: Observation,
+    ) -> Result<Stored, Failure> {
+        let (namespace, name) = (&*pending.home.namespace, pending.item.name.as_str());
+        self.audience.record(&mut new).await;
+        let request = self
+            .observations
+            .create_sized(namespace, name, object::to_json(&new));
+        let (stored, bytes) = self.call(Verb::Create, request).await?;
+        self.quota.record_created(namespace, bytes);
+        self.record_latency(pending);
+        Ok(stored)
+    }
+
+    /// Replaces an Observation. Fails with 409 if it has changed since it was read.
+    pub(crate) async fn update(&self, mut changed: Observation) -> Result<(), Failure> {
+        self.audience.record(&mut changed).await;
+        let (namespace, name) = (changed.namespace().unwrap_or_default(), changed.name_any());
+        let request = self
+            .observations
+            .update(&namespace, &name, object::update_body(changed));
+        self.call(Verb::Update, request).await
+    }
+
     /// Makes a call to the API server, and counts it. Its result affects how many writes may run at once.
     pub(crate) async fn call<T>(
         &self,

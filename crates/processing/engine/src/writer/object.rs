@@ -11,22 +11,17 @@ use api::{
     Observation, ObservationSpec,
     annotations::{EVENT_ID, EVENT_LABEL, INGESTOR_UID, PAYLOAD, RECEIVED_AT, RECORD, WINDOW_END},
     decision::Identity,
-    observation::{Applied, Category, Resource, Severity},
+    observation::{Applied, Category, Lifecycle, Resource, Severity},
 };
-use decide::{
-    aggregate::{self, ItemId},
-    names,
-    pipeline::Item,
-};
+use decide::{names, pipeline::Item};
 
-/// Returns the JSON with which an item's Observation is created.
-pub(super) fn creation_body(pending: &PendingItem, spec: ObservationSpec) -> Bytes {
+pub(super) fn observation(pending: &PendingItem, spec: ObservationSpec) -> Observation {
     let item = &pending.item;
     let mut object = Observation::new(&item.name, spec);
     object.metadata.namespace = Some(pending.home.namespace.to_string());
     object.metadata.labels = Some(item.labels.clone());
     object.metadata.annotations = Some(item.annotations.clone());
-    to_json(&object)
+    object
 }
 
 /// Returns the item under a new event id and Observation name, for an id that was used with another payload. Returns
@@ -76,15 +71,6 @@ fn naming_identity(item: &Item) -> Option<Identity> {
     })
 }
 
-/// Adds `items` to an aggregated Observation's count, and returns the object as JSON for an update.
-pub(super) fn aggregate_update_body<'a>(
-    mut object: Observation,
-    items: impl Iterator<Item = (ItemId, &'a ObservationSpec)>,
-) -> Bytes {
-    object.spec = aggregate::add(object.spec, items);
-    update_body(object)
-}
-
 /// Returns the JSON with which a stored Observation is replaced.
 pub(super) fn update_body(mut object: Observation) -> Bytes {
     // The API server keeps `managedFields` if an update omits them, and they may be larger than the rest.
@@ -96,6 +82,7 @@ pub(super) fn update_body(mut object: Observation) -> Bytes {
 /// It has the same namespace and labels, and plain, valid values. If it is refused too, the event isn't the cause.
 pub(super) fn dry_run_observation(pending: &PendingItem) -> (String, Bytes) {
     let epoch_time = Time(Timestamp::UNIX_EPOCH);
+    let has_state = pending.item.spec.lifecycle.is_some() || pending.alert_id().is_some();
     let spec = ObservationSpec {
         source: "plain".to_owned(),
         category: Category::Operations,
@@ -103,6 +90,8 @@ pub(super) fn dry_run_observation(pending: &PendingItem) -> (String, Bytes) {
         event_type: "plain".to_owned(),
         detected_at: epoch_time.clone(),
         ended: None,
+        // An outdated CRD refuses this field, whatever the event is.
+        lifecycle: has_state.then(|| Lifecycle::open("plain".to_owned(), epoch_time.clone())),
         resource: Some(Resource {
             api_version: Some("v1".to_owned()),
             kind: Some("ConfigMap".to_owned()),
@@ -140,6 +129,6 @@ fn dry_run_name(name: &str) -> String {
 }
 
 /// Serializes an Observation. String keys and finite numbers can't fail; an empty body would get a 400.
-fn to_json(object: &Observation) -> Bytes {
+pub(super) fn to_json(object: &Observation) -> Bytes {
     Bytes::from(serde_json::to_vec(object).unwrap_or_default())
 }
