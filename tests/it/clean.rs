@@ -65,3 +65,38 @@ async fn removes_old_observations_outside_windows() {
     assert!(out.ends_with("removed 3 Observations\n"), "{out}");
     assert_eq!(names(&cluster).await, ["counts", "severe"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_is_open_goes_only_on_request() {
+    let cluster = Cluster::new().await;
+    let api: Api<Observation> = Api::namespaced(cluster.client.clone(), "team-a");
+    let (past, future) = ("2026-01-01T00:00:00Z", "2999-01-01T00:00:00Z");
+    for (name, state, ended_at) in [
+        ("alert", Some("Open"), None),
+        ("finding", Some("Open"), None),
+        ("finding-of-070", None, None),
+        ("fixed", Some("Fixed"), Some(past)),
+        ("unreported", Some("Unreported"), Some(past)),
+    ] {
+        let is_finding = name != "alert";
+        observe(
+            &cluster,
+            name,
+            "low",
+            if is_finding { future } else { past },
+        )
+        .await;
+        let annotations = json!({ "zen.io/until-absent-for": is_finding.then_some("48h") });
+        let lifecycle = state
+            .map(|it| json!({ "id": name, "state": it, "openedAt": past, "endedAt": ended_at }));
+        let patch = json!({ "metadata": { "annotations": annotations }, "spec": { "lifecycle": lifecycle } });
+        api.merge_patch(name, patch).await;
+    }
+    let clean = "clean observations --older-than 0s --yes";
+    let note = "3 Observations stay because they are open. --open";
+    cluster.run(clean).await.complains(0, note);
+    let left = ["alert", "finding", "finding-of-070", "unreported"];
+    assert_eq!(names(&cluster).await, left);
+    let all = cluster.run(&format!("{clean} --open")).await;
+    assert_eq!(all.ok(), "removed 4 Observations\n");
+}

@@ -13,6 +13,7 @@ pub(crate) mod metrics;
 mod missing_journals;
 mod objects;
 mod observation_limit;
+mod open;
 mod orphaned_letters;
 mod processes;
 mod regions;
@@ -88,6 +89,12 @@ pub struct Args {
     output: Format,
 }
 
+impl Args {
+    fn is_only_fleet(&self, environment: &Environment) -> bool {
+        self.only_fleet || command::variable(environment, "ZEN_FABRIC_ONLY_FLEET") == Some("true")
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
     pub ok: bool,
@@ -144,6 +151,13 @@ pub async fn run(
         status.show("A check fails. Waiting for it to pass; --timeout=0s doesn't wait");
         tokio::time::sleep(POLL_INTERVAL).await;
     };
+    // Not in each round, since the list may be long. The first finding says whether the cluster answers.
+    if !args.is_only_fleet(environment) && findings.first().is_some_and(|it| it.ok) {
+        let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
+        let fleet = FleetClient::connect(&args.cluster, namespace, name, environment)?;
+        let team = team::namespace(&fleet, namespace, environment).await;
+        findings.extend(Box::pin(open::check(&fleet.client, team)).await);
+    }
     if args.forward || command::variable(environment, "ZEN_FABRIC_FORWARD") == Some("true") {
         let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
         let fleet = FleetClient::connect(&args.cluster, namespace, name, environment)?;
@@ -183,8 +197,7 @@ async fn run_checks(
 ) -> Result<Vec<Finding>, Failure> {
     let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
     let fleet_client = FleetClient::connect(&args.cluster, namespace, name, environment)?;
-    let only_fleet =
-        args.only_fleet || command::variable(environment, "ZEN_FABRIC_ONLY_FLEET") == Some("true");
+    let only_fleet = args.is_only_fleet(environment);
     if !only_fleet && let Some(team) = team::namespace(&fleet_client, namespace, environment).await
     {
         let (findings, notes) = Box::pin(team_check.run(&fleet_client.client, team)).await;

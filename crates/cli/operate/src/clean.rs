@@ -1,4 +1,5 @@
-//! `zen-fabric clean observations`: removes old Observations, whatever their time to live.
+//! `zen-fabric clean observations`: removes old Observations, whatever their time to live. Open ones stay, unless
+//! the user asks for them.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -50,7 +51,7 @@ enum Command {
 /// Selection of the Observations that are removed.
 #[derive(clap::Args, Debug)]
 struct Selection {
-    /// Remove only Observations that are older than this, such as 30d or 12h
+    /// Remove only Observations that are older than this, such as 30d or 12h. The age of one that has ended counts from its end
     #[arg(long, value_name = "AGE", value_parser = replicas::duration)]
     older_than: Duration,
     /// Only Observations in this namespace [default: all]
@@ -62,6 +63,9 @@ struct Selection {
     /// Only Observations of these severities, such as low,info
     #[arg(long, value_name = "SEVERITY", value_delimiter = ',', value_parser = parse_severity)]
     severity: Vec<Severity>,
+    /// Also remove open findings, alerts and proposals. Nobody is told of their end, and a finding that is still reported returns as a new one
+    #[arg(long)]
+    open: bool,
     /// Count the Observations, and remove nothing
     #[arg(long, conflicts_with = "yes")]
     dry_run: bool,
@@ -97,7 +101,7 @@ pub async fn run(
     let (client, _) = selection.cluster.connect(environment)?;
     let observations = Observations::new(client);
     if !selection.yes {
-        let matches = selection.count(&observations).await?;
+        let matches = selection.count(&observations, streams).await?;
         let count: u64 = matches.values().map(|namespace| namespace.count).sum();
         let removes_nothing = selection.dry_run || count == 0;
         if removes_nothing && selection.output == Format::Json {
@@ -156,40 +160,50 @@ impl Selection {
     }
 
     /// Lists one page of Observations from the API server. Returns those to remove (`Aging` is an Observation cut down
-    /// to what deletion needs), and the continue token of the next page.
+    /// to what deletion needs), and the continue token of the next page. Adds those that stay only because they are
+    /// open to `spared`.
     async fn list_page(
         &self,
         observations: &Observations,
         continue_token: Option<&str>,
+        spared: &mut usize,
     ) -> Result<(Vec<Aging>, Option<String>), ApiFailure> {
         let (namespace, query) = (self.namespace.as_deref(), self.query());
         let page = observations.selected(namespace, &query, PAGE_SIZE, continue_token);
         let mut page = page.await?;
         let now = page.date().unwrap_or_else(|| SystemClock.now());
-        page.items.retain(|object| self.should_remove(object, now));
+        page.items.retain(|object| self.is_old_enough(object, now));
+        if !self.open {
+            *spared += page.items.extract_if(.., |it| is_open(it)).count();
+        }
         let next = page.next().map(str::to_owned);
         Ok((page.items, next))
     }
 
     /// Returns whether an Observation is old enough to be removed. One whose dedup window is still open stays: the next
-    /// duplicate of its event would create it again.
-    fn should_remove(&self, object: &Aging, now: Millis) -> bool {
-        let created = object.metadata.creation_timestamp.as_ref();
-        let age = created.map_or(0, |time| now.0.saturating_sub(time.0.as_millisecond()));
+    /// duplicate of its event would create it again. But an open finding's window never closes.
+    fn is_old_enough(&self, object: &Aging, now: Millis) -> bool {
+        let age = object
+            .aging_since()
+            .map_or(0, |at| now.0.saturating_sub(at.0));
+        let ignores_window = object.is_open_finding() || (self.open && object.is_finding());
         u128::try_from(age).is_ok_and(|age| age >= self.older_than.as_millis())
-            && !window_is_open(object, now)
+            && (ignores_window || !window_is_open(object, now))
     }
 
     /// Counts the selected Observations of each namespace.
     async fn count(
         &self,
         observations: &Observations,
+        streams: &mut Streams<'_>,
     ) -> Result<BTreeMap<String, NamespaceMatches>, Failure> {
         let mut by_namespace: BTreeMap<String, NamespaceMatches> = BTreeMap::new();
-        let mut next_page = None;
+        let (mut next_page, mut spared) = (None, 0);
         loop {
             let selected;
-            (selected, next_page) = self.list_page(observations, next_page.as_deref()).await?;
+            (selected, next_page) = self
+                .list_page(observations, next_page.as_deref(), &mut spared)
+                .await?;
             for Aging { metadata, .. } in selected {
                 let namespace = metadata.namespace.unwrap_or_default();
                 let matches = by_namespace.entry(namespace).or_default();
@@ -199,6 +213,7 @@ impl Selection {
                 }
             }
             if next_page.is_none() {
+                note_spared(spared, streams)?;
                 return Ok(by_namespace);
             }
         }
@@ -213,12 +228,14 @@ impl Selection {
         let mut ticker = tokio::time::interval(DELETE_PAUSE);
         ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut removed, mut reported_at, mut next) = (0, SystemClock.instant(), None);
+        let mut spared = 0;
         loop {
             let selected;
-            (selected, next) = match self.list_page(observations, next.as_deref()).await {
+            let listing = self.list_page(observations, next.as_deref(), &mut spared);
+            (selected, next) = match listing.await {
                 // The continue token has expired. A new list has the Observations that are left.
                 Err(failure) if next.is_some() && failure.cause.code() == Some(410) => {
-                    next = None;
+                    (next, spared) = (None, 0);
                     continue;
                 }
                 page => page?,
@@ -232,10 +249,27 @@ impl Selection {
                 }
             }
             if next.is_none() {
+                if self.yes {
+                    note_spared(spared, streams)?;
+                }
                 return Ok(removed);
             }
         }
     }
+}
+
+fn is_open(object: &Aging) -> bool {
+    object.is_open() || object.is_open_finding()
+}
+
+fn note_spared(count: usize, streams: &mut Streams<'_>) -> std::io::Result<()> {
+    if count == 0 {
+        return Ok(());
+    }
+    writeln!(
+        streams.err,
+        "note: {count} Observations stay because they are open. --open removes those too"
+    )
 }
 
 /// Deletes an Observation, at the pace of `rate_limiter`. Returns false if it is gone (404) or has changed (409).

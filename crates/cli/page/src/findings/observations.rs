@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::row::{Details, EXCERPT_CHARS, Row, as_text, page};
 use api::{
     Observation,
-    observation::{Resource, Severity},
+    observation::{Resource, Severity, State},
 };
 use base::Millis;
 
@@ -52,8 +52,14 @@ struct Spec {
     last_seen: Option<String>,
     count: Option<u64>,
     ended: Option<bool>,
+    lifecycle: Option<Lifecycle>,
     resource: Option<Resource>,
     details: Option<Details>,
+}
+
+#[derive(Deserialize)]
+struct Lifecycle {
+    state: Box<str>,
 }
 
 #[derive(Serialize)]
@@ -72,9 +78,8 @@ pub(super) struct ObservationRow {
     /// When it was detected, or when an aggregate counted its last event.
     at: Option<Timestamp>,
     count: u64,
-    has_ended: bool,
-    /// True for a finding that no watched report has any more.
-    is_absent: bool,
+    /// `None`: a plain event.
+    state: Option<Box<str>>,
 }
 
 impl From<Listed> for ObservationRow {
@@ -83,6 +88,14 @@ impl From<Listed> for ObservationRow {
         let resource = spec.resource.unwrap_or_default();
         let id = decide::text::clip(&as_text(&details.id), EXCERPT_CHARS);
         let finding: &str = if id.is_empty() { &spec.event_type } else { &id };
+        // 0.7.0 writes no `lifecycle`.
+        let is_absent = metadata.labels.is_some_and(|it| it.absent.is_some());
+        let implied = if spec.ended == Some(true) {
+            Some(State::Resolved)
+        } else {
+            is_absent.then_some(State::Unreported)
+        };
+        let state = spec.lifecycle.map(|it| it.state);
         Self {
             name: metadata.name,
             finding: finding.into(),
@@ -95,8 +108,7 @@ impl From<Listed> for ObservationRow {
             resource: resource.name.unwrap_or_default().into(),
             at: spec.last_seen.unwrap_or(spec.detected_at).parse().ok(),
             count: spec.count.unwrap_or(1),
-            has_ended: spec.ended == Some(true),
-            is_absent: metadata.labels.is_some_and(|it| it.absent.is_some()),
+            state: state.or_else(|| Some(implied?.as_str().into())),
         }
     }
 }
@@ -119,11 +131,21 @@ impl Row for ObservationRow {
             &*self.kind,
             &*self.resource_namespace,
             &*self.resource,
+            self.state.as_deref().unwrap_or_default(),
         ]
     }
 }
 
 impl ObservationRow {
+    fn is_in(&self, states: States) -> bool {
+        let is_open = self.state.as_deref() == Some(State::Open.as_str());
+        match states {
+            States::NotEnded => is_open || self.state.is_none(),
+            States::Open => is_open,
+            States::All => true,
+        }
+    }
+
     fn namespace_or_none(&self) -> &str {
         if self.resource_namespace.is_empty() {
             NO_NAMESPACE
@@ -131,6 +153,17 @@ impl ObservationRow {
             &self.resource_namespace
         }
     }
+}
+
+#[derive(Clone, Copy, Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum States {
+    /// What is open, and plain events.
+    #[default]
+    NotEnded,
+    /// What the selector [`api::observation::OPEN_SELECTOR`] lists.
+    Open,
+    All,
 }
 
 /// What the user has chosen. An empty text allows every value.
@@ -143,7 +176,7 @@ pub(super) struct Filter {
     event_type: String,
     finding: String,
     text: String,
-    with_absent: bool,
+    states: States,
     grouped: bool,
     newest_first: bool,
     offset: usize,
@@ -189,7 +222,7 @@ pub(super) fn select(rows: &[ObservationRow], filter: &Filter) -> Value {
     let mut namespaces = Facet::default();
     let mut types = Facet::default();
     let mut matches = Vec::new();
-    for row in rows.iter().filter(|it| filter.with_absent || !it.is_absent) {
+    for row in rows.iter().filter(|it| it.is_in(filter.states)) {
         if !allows(&filter.finding, &row.finding) || !row.has_words(&filter.text) {
             continue;
         }
@@ -266,6 +299,7 @@ pub(super) fn details(object: &Value) -> Result<Value, serde_json::Error> {
         "row": row,
         "category": object.pointer("/spec/category"),
         "createdAt": object.pointer("/metadata/creationTimestamp"),
+        "lifecycle": object.pointer("/spec/lifecycle"),
         "details": details,
     }))
 }

@@ -185,6 +185,29 @@ async fn filters_and_orders_need_no_further_list() {
 }
 
 #[tokio::test]
+async fn what_has_ended_is_hidden_and_open_means_the_selector() {
+    let mut objects = scan();
+    objects[0]["spec"]["lifecycle"] = json!({ "state": "Open" });
+    objects[1]["spec"]["lifecycle"] = json!({ "state": "Fixed" });
+    // 0.7.0 has written these two.
+    objects[2]["metadata"]["labels"] = json!({ "zen.io/absent": "true" });
+    objects[4]["spec"]["ended"] = true.into();
+    let (router, _) = serve(objects);
+    for (query, names) in [
+        ("", vec!["o3", "o0"]),
+        ("states=open", vec!["o0"]),
+        ("states=all", vec!["o3", "o4", "o2", "o0", "o1"]),
+        ("states=all&text=fixed", vec!["o1"]),
+    ] {
+        let answer = ask(&router, "observations", query).await;
+        assert_eq!(column(&answer, "/first/name"), names, "{query}");
+        let counts = answer["found"]["severities"].as_object().unwrap().values();
+        let counted: u64 = counts.filter_map(Value::as_u64).sum();
+        assert_eq!(counted, names.len() as u64, "{query}");
+    }
+}
+
+#[tokio::test]
 async fn a_count_says_what_a_click_on_it_shows() {
     let (router, _) = serve(scan());
     let query = "severity=high&resourceNamespace=shop";

@@ -34,6 +34,22 @@ const FILTERS = {
   text: 'Text',
 };
 
+/**
+ * The evidence behind each state.
+ * @type {Record<string, string | undefined>}
+ */
+const EVIDENCE = {
+  Fixed: 'a report has examined the same thing, and lacks this finding',
+  Gone: 'its workload or container has vanished',
+  Accepted: 'a filter drops it',
+  Replaced: 'another Observation stands for it',
+  Unreported: 'nothing reports it any more, which proves no fix',
+  Resolved: 'the sender says that it has ended',
+  Decided: 'it was approved or denied',
+  Withdrawn: 'its cause has ended',
+  Expired: 'nobody has decided in time',
+};
+
 const view = new ListView('observations', 'Observation');
 
 /** @param {Severity} severity */
@@ -95,17 +111,18 @@ const drawCounts = ({ severities, sources, namespaces, types }) => {
 };
 
 /**
- * @param {string} name A parameter that is true or absent
- * @param {string} off
- * @param {string} on
+ * @param {string} name A parameter
+ * @param {string} absent The label of its absence
+ * @param {Record<string, string>} labels The label of each value
  */
-const drawSwitch = (name, off, on) => {
+const drawSwitch = (name, absent, labels) => {
   const choice = (/** @type {string} */ label, /** @type {string | undefined} */ value) => {
     const element = button('', () => location.assign(filtered({ [name]: value })), label);
     element.ariaPressed = String(parameters()[name] === value);
     return element;
   };
-  return styled('div', 'switch', choice(off, undefined), choice(on, 'true'));
+  const others = Object.entries(labels).map(([value, label]) => choice(label, value));
+  return styled('div', 'switch', choice(absent, undefined), ...others);
 };
 
 const drawChosen = () =>
@@ -119,7 +136,7 @@ const drawChosen = () =>
 const drawLine = ({ first, observations, resources }) => {
   const { name, severity, summary, finding, source, at } = first;
   const isGroup = observations > 1;
-  const state = first.isAbsent ? 'absent' : first.hasEnded && 'ended';
+  const state = first.state !== 'Open' && first.state?.toLowerCase();
   const notes = isGroup ? [] : [first.count > 1 && count(first.count, 'event'), state];
   const [title, subtitle] = parameters().grouped || !summary ? [finding, summary] : [summary, finding];
   const cells = [
@@ -154,14 +171,16 @@ const drawList = ({ listing, found }) => {
 };
 
 /** @param {OpenObservation} observation */
-const drawOpen = ({ row, category, createdAt, details }) => {
+const drawOpen = ({ row, category, createdAt, lifecycle, details }) => {
   const about = facts([
     ['Severity', drawSeverity(row.severity)],
     ['Resource', [row.resource, describeKind(row)].filter(Boolean).join(', ')],
     ['Source', row.source],
     ['Type', `${row.eventType} (${category})`],
-    ['State', row.hasEnded && 'The sender says that it has ended.'],
-    ['State', row.isAbsent && 'No report has this finding any more.'],
+    ['State', row.state && [row.state, EVIDENCE[row.state]].filter(Boolean).join(': ')],
+    ['Opened', lifecycle && `${fullTime(lifecycle.openedAt)} UTC`],
+    ['Ended', lifecycle?.endedAt && `${fullTime(lifecycle.endedAt)} UTC`],
+    ['Ended by', lifecycle?.by],
     ['Events', row.count > 1 && number(row.count)],
     ['Detected', row.at && `${fullTime(row.at)} UTC`],
     ['Stored', `${fullTime(createdAt)} UTC`],
@@ -188,9 +207,9 @@ const drawOpen = ({ row, category, createdAt, details }) => {
 export const showObservations = async visit => {
   const query = view.begin(visit);
   view.fill('switches', null, () => [
-    drawSwitch('withAbsent', 'Open', 'Also absent'),
-    drawSwitch('grouped', 'Each', 'By finding'),
-    drawSwitch('newestFirst', 'Most severe', 'Newest'),
+    drawSwitch('states', 'Not ended', { open: 'Open', all: 'All' }),
+    drawSwitch('grouped', 'Each', { true: 'By finding' }),
+    drawSwitch('newestFirst', 'Most severe', { true: 'Newest' }),
   ]);
   view.fill('chosen', null, drawChosen);
   const [answer] = await Promise.all([

@@ -376,8 +376,8 @@ export interface ObservationRow extends Subject {
   summary: string;
   at: string | null;
   count: number;
-  hasEnded: boolean;
-  isAbsent: boolean;
+  /** `null`: a plain event. */
+  state: string | null;
 }
 
 /** One Observation, or all of a finding. */
@@ -400,6 +400,7 @@ export interface OpenObservation {
   row: ObservationRow;
   category: string;
   createdAt: string;
+  lifecycle: { openedAt: string; endedAt?: string; by?: string } | null;
   details: [string, string][];
 }
 
@@ -430,6 +431,7 @@ export interface OpenRemediation {
   row: RemediationRow;
   changes: FieldChange[] | null;
   message: string | null;
+  warning: string | null;
   approvedBy: string | null;
   endedAt: string | null;
   canUndo: boolean;
