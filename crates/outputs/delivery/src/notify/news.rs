@@ -59,10 +59,10 @@ impl Item {
         has_ended && !self.is_resolved() && !self.is_late_beginning()
     }
 
-    /// Returns whether this is an alert's beginning that was written after its end, and so was never open.
+    /// Returns whether this is an alert's beginning that was written after its successor, and so was never open.
     pub(super) fn is_late_beginning(&self) -> bool {
-        let is_resolved = self.lifecycle().is_some_and(|it| it.is(State::Resolved));
-        is_resolved && self.spec.ended == Some(false) && self.metadata.generation == Some(1)
+        let has_ended = self.lifecycle().is_some_and(|it| !it.is_open());
+        has_ended && self.spec.ended == Some(false) && self.metadata.generation == Some(1)
     }
 
     /// Returns whether this is the message of a finding's or a proposal's end.
@@ -182,8 +182,13 @@ pub(super) mod tests {
 
     #[test]
     fn what_was_never_open_is_sent_as_it_was_created() {
-        for (ended, generation) in [(true, 1), (true, 2), (false, 1)] {
-            let mut alert = finding("Resolved", None);
+        for (state, ended, generation) in [
+            ("Resolved", true, 1),
+            ("Resolved", true, 2),
+            ("Resolved", false, 1),
+            ("Replaced", false, 1),
+        ] {
+            let mut alert = finding(state, None);
             (alert.spec.ended, alert.metadata.generation) = (Some(ended), Some(generation));
             assert_eq!(alert.clone().into_news(false), alert);
         }

@@ -136,7 +136,7 @@ impl Rules {
         member: &str,
         namespace_labels: &BTreeMap<String, String>,
     ) -> (Item, Choice, Option<String>) {
-        // PagerDuty can only trigger or resolve. `Unreported` is no evidence, and no end follows a late beginning.
+        // PagerDuty can only trigger or resolve. `Unreported` is no evidence, and no end may follow a late beginning.
         if self.is_pager && !self.only_new && (news.is_unreported() || news.is_late_beginning()) {
             return (news, Choice::Skip, None);
         }
