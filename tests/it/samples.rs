@@ -3,7 +3,9 @@
 //!
 //! With `UPDATE_GOLDEN=1` the golden files are written anew; look at the difference.
 
+mod changes;
 mod init;
+mod mappings;
 mod recorded;
 mod released;
 mod stories;
@@ -71,6 +73,12 @@ fn written(verdict: Verdict) -> Item {
     }
 }
 
+/// Returns the Observations among these verdicts. Panics on a dead letter.
+fn kept(verdicts: Vec<Verdict>) -> Vec<Item> {
+    let is_kept = |verdict: &Verdict| !matches!(verdict, Verdict::Filtered { .. });
+    verdicts.into_iter().filter(is_kept).map(written).collect()
+}
+
 /// Returns the verdicts of a sample Ingestor on an event with this id and body, and the headers of `like`.
 fn sample_verdicts(name: &str, like: &samples::Event, id: &str, body: Bytes) -> Vec<Verdict> {
     let headers = like.headers.iter().map(|(name, value)| (&**name, &**value));
@@ -81,7 +89,7 @@ fn sample_verdicts(name: &str, like: &samples::Event, id: &str, body: Bytes) -> 
 /// Returns the Observations that a sample Ingestor makes of its product's event, sent with this id and this body.
 fn items(name: &str, id: &str, body: &str) -> Vec<Item> {
     let verdicts = sample_verdicts(name, &samples::event(name), id, body.to_owned().into());
-    verdicts.into_iter().map(written).collect()
+    kept(verdicts)
 }
 
 fn names(name: &str, id: &str, body: &str) -> Vec<String> {
@@ -185,8 +193,16 @@ fn sources_bring_their_rights() {
         let rule = |group: &str, resource: &str, verbs: &[&str]| json!({ "apiGroups": [group], "resources": [resource], "verbs": verbs });
         let (rules, everywhere) = match source {
             ClusterSource::Objects(informer) => {
-                let rule = rule(&informer.group, &informer.resource, &["list", "watch"]);
-                (json!([rule]), informer.all_namespaces)
+                let watch = rule(&informer.group, &informer.resource, &["list", "watch"]);
+                let mut rules = vec![watch];
+                if ingestor.spec.expanded().dedup.scope.is_some() {
+                    let apps = ["deployments", "statefulsets", "daemonsets"];
+                    rules.push(
+                        json!({ "apiGroups": ["apps"], "resources": apps, "verbs": ["get"] }),
+                    );
+                    rules.push(rule("batch", "cronjobs", &["get"]));
+                }
+                (json!(rules), informer.all_namespaces)
             }
             ClusterSource::Lines(_) => {
                 let pods = rule("", "pods", &["list", "watch"]);
@@ -236,7 +252,7 @@ fn events_match_golden_files() {
         let mut observations = Vec::new();
         for (number, event) in (1..).zip(samples::events(name)) {
             let verdicts = sample_verdicts(name, &event, &format!("event-{number}"), event.body());
-            for item in verdicts.into_iter().map(written) {
+            for item in kept(verdicts) {
                 observations.push(json!({
                     "name": item.name,
                     "labels": item.labels,
@@ -253,9 +269,10 @@ fn events_match_golden_files() {
 #[test]
 fn every_sample_has_a_summary_and_an_id() {
     for name in samples::SAMPLES.into_iter().chain(samples::SOURCES) {
-        let details = &samples::manifest(name)["spec"]["normalize"]["details"];
-        assert!(details["summary"].is_object(), "{name}");
-        assert!(details["id"].is_object(), "{name}");
+        let spec = samples::ingestor(name).spec;
+        let details = &spec.expanded().normalize.details;
+        assert!(details.contains_key("summary"), "{name}");
+        assert!(details.contains_key("id"), "{name}");
     }
 }
 
@@ -278,7 +295,7 @@ fn no_watch_announces_an_old_state_again() {
             let headers = [("content-type", "application/json")];
             let body = samples::event(name).body();
             let made = verdicts_at(at, &ingestor, &day.to_string(), &headers, body);
-            made.into_iter().map(|it| written(it).name).collect()
+            kept(made).into_iter().map(|it| it.name).collect()
         };
         let first = names_on(0);
         assert!(!first.is_empty(), "{name}");

@@ -60,6 +60,12 @@ creates:
             deletions: true
   - name: chosen changes
     set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods, onChangeOf: { phase: body.status.phase } } } } }
+  - name: changes of pairs
+    set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods, onChangeOf: { "image.*": "body.spec.containers.map(it, [it.name, it.image])" } } } } }
+  - name: a change whose name has a star elsewhere
+    set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods, onChangeOf: { "image*": body.status.phase } } } } }
+    refused: spec.source.informer.onChangeOf
+    says: may end in `.*`
   - name: a change whose name has a space
     set: { spec: { source: { webhook: null, informer: { version: v1, resource: pods, onChangeOf: { "the phase": body.status.phase } } } } }
     refused: spec.source.informer.onChangeOf
@@ -839,6 +845,43 @@ creates:
   - name: a filter without an expression
     set: { spec: { filters: [{ name: a }] } }
     refused: spec.filters[0].keepIf
+  # --- mapping
+  - name: a mapping with a filter
+    set: { spec: { normalize: null, mapping: trivy, dedup: { strategy: fingerprint, untilAbsentFor: 48h }, filters: [{ name: a, keepIf: "true" }], source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+  - name: the mapping for Kyverno
+    set: { spec: { normalize: null, mapping: kyverno, dedup: { strategy: fingerprint, untilAbsentFor: 48h }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+  - name: an unknown mapping
+    set: { spec: { normalize: null, mapping: grype, dedup: { strategy: fingerprint, untilAbsentFor: 48h }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+    refused: spec.mapping
+    says: Unsupported value
+  - name: a mapping without a period
+    set: { spec: { normalize: null, mapping: trivy, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+    refused: spec.mapping
+    says: mapping makes findings
+  - name: a mapping beside normalize
+    set: { spec: { mapping: trivy, dedup: { strategy: fingerprint, untilAbsentFor: 48h }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+    refused: spec.mapping
+    says: mapping supplies
+  - name: a mapping beside explode
+    set: { spec: { normalize: null, mapping: trivy, explode: body.items, dedup: { strategy: fingerprint, untilAbsentFor: 48h }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+    refused: spec.mapping
+    says: mapping supplies
+  - name: a mapping beside dedup.fields
+    set: { spec: { normalize: null, mapping: trivy, dedup: { strategy: fingerprint, untilAbsentFor: 48h, fields: [resource] }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+    refused: spec.mapping
+    says: mapping supplies
+  - name: a mapping beside dedup.scope
+    set: { spec: { normalize: null, mapping: trivy, dedup: { strategy: fingerprint, untilAbsentFor: 48h, scope: body.name }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+    refused: spec.mapping
+    says: mapping supplies
+  - name: a mapping beside dedup.updateOn
+    set: { spec: { normalize: null, mapping: trivy, dedup: { strategy: fingerprint, untilAbsentFor: 48h, updateOn: [severity] }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+    refused: spec.mapping
+    says: mapping supplies
+  - name: the mapping of a webhook
+    set: { spec: { normalize: null, mapping: trivy, dedup: { strategy: fingerprint, untilAbsentFor: 48h } } }
+    refused: spec.mapping
+    says: needs source.informer
   # --- dedup
   - name: a fingerprint
     set: { spec: { dedup: { strategy: fingerprint, fields: [eventType, "body.alert.number"], window: 1h30m } } }

@@ -57,7 +57,16 @@ fn the_names_of_findings_never_change() {
         kyverno("Pod", "build-x2k9p-test-1234567890"),
         kyverno("Service", "api"),
     ];
-    let pinned = ["PIN"];
+    let pinned = [
+        "trivy-reports-jng897cdysxd95gccet8",
+        "trivy-reports-tdeghfy4ze34cny25yjk",
+        "trivy-reports-qnv9n7djrs8th1vnzpjb",
+        "trivy-reports-k183anjv6a6rpp61036d",
+        "policy-reports-n00q85fm02m5mxdmg0r4",
+        "policy-reports-we0fypkt8d3bjcg2zfyv",
+        "policy-reports-6es7c01p93ch5kyxwakz",
+        "policy-reports-vxevfs9q899sve6y9wxh",
+    ];
     assert_eq!(names[..], pinned[..]);
 }
 

@@ -261,7 +261,9 @@ fn ingestor_view(object: &Value, now: Millis) -> IngestorView {
         object: object_view("Ingestor", object, now),
         keep_for: text_at(object, "/spec/output/keepFor"),
         scheme: auth.and_then(|auth| auth.as_object()?.keys().next().cloned()),
-        has_mapping: object.pointer("/spec/normalize").is_some(),
+        has_mapping: ["/spec/normalize", "/spec/mapping"]
+            .iter()
+            .any(|path| object.pointer(path).is_some()),
         has_placement: object.pointer("/spec/placement").is_some(),
         destinations: entries.filter_map(|it| text_at(it, "/name")).collect(),
     }
