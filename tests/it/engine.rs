@@ -3,6 +3,7 @@
 
 mod changes;
 mod duplicate_deliveries;
+mod evidence;
 mod fairness;
 mod faults;
 mod fencing;
@@ -13,6 +14,7 @@ mod incidents;
 mod large_events;
 mod link;
 mod logs;
+mod mappings;
 mod missing_gateways;
 mod month;
 mod observation_limit;
@@ -24,9 +26,11 @@ mod rejected_writes;
 mod replica;
 mod retention;
 mod rig;
+mod scanned;
 mod scenarios;
 mod silence;
 mod sources;
 mod specs;
+mod states;
 mod tenant;
 mod transitions;

@@ -63,10 +63,10 @@ async fn uids(rig: &Rig) -> BTreeSet<String> {
     all.map(|it| it.metadata.uid.unwrap()).collect()
 }
 
-/// Returns the numbers of the findings that aren't marked as absent.
-pub(super) async fn open(rig: &Rig) -> BTreeSet<usize> {
+/// Returns the numbers of the findings that are open.
+async fn open(rig: &Rig) -> BTreeSet<usize> {
     let all = rig.observations().await.into_iter();
-    let open = all.filter(|it| !it.labels().contains_key("zen.io/absent"));
+    let open = all.filter(|it| it.spec.lifecycle.as_ref().unwrap().is_open());
     open.filter_map(|it| it.spec.event_type.strip_prefix("cve_")?.parse().ok())
         .collect()
 }
@@ -229,7 +229,7 @@ async fn a_mark_that_cannot_be_written_is_reported_and_retried() {
     let (rig, _engine) = watching(2).await;
     rig.fail(observations(Verb::Update), Fault::InternalError);
     rig.api::<ConfigMap>().delete_named("report-1").await;
-    rig.until_degraded("github", "WritesHeld", "zen.io/absent")
+    rig.until_degraded("github", "WritesHeld", "state of a finding")
         .await;
     rig.faults().clear();
     rig.until("it is marked", async || open(&rig).await == [0].into())
