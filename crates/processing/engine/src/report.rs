@@ -402,6 +402,7 @@ impl StatusReporter {
             now: wall_time,
         };
         let mut status = compute_status(&inputs);
+        status.unscanned = self.shared.presence.unscanned(uid, ingestor);
         let cut_expires_in = truncation_shown_for(status.truncated.as_ref(), wall_time);
         let eviction_expires_in =
             eviction_shown_for(status.evicted_dead_letters.as_ref(), wall_time);
