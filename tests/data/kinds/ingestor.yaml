@@ -922,6 +922,16 @@ creates:
     set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 30d } } }
   - name: findings of an informer
     set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 48h }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+  - name: watched findings with a scope and updateOn
+    set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 48h, scope: body.name, updateOn: [severity] }, source: { webhook: null, informer: { version: v1, resource: pods, initial: Emit } } } }
+  - name: a scope for a webhook
+    set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 48h, scope: body.name } } }
+    refused: spec.dedup.scope
+    says: scope needs an informer
+  - name: updateOn without findings
+    set: { spec: { dedup: { strategy: fingerprint, fields: [resource], updateOn: [severity] } } }
+    refused: spec.dedup
+    says: scope and updateOn are for findings
   - name: findings below their bound
     set: { spec: { dedup: { strategy: fingerprint, fields: [resource], untilAbsentFor: 9s } } }
     refused: spec.dedup.untilAbsentFor
