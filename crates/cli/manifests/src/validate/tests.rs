@@ -241,7 +241,7 @@ fn invalid_source_is_an_error() {
         let text = VALID.replace(TYPE, "{ value: changed }");
         text.replace(&webhook, source)
     };
-    let pods = |more| {
+    let pods = |more: &str| {
         with_source(&format!(
             "informer: {{ version: v1, resource: pods, {more} }}"
         ))
@@ -254,6 +254,12 @@ fn invalid_source_is_an_error() {
     let why = "informer.group: the core group has no name";
     assert_finds(&pods("group: core"), Level::Error, why);
     assert_clean(&pods("labelSelector: 'app in (a,b),!c,n>3'"));
+    for name in ["image", "image.*"] {
+        for empty in ["", "null", "''", "' '"] {
+            let text = pods(&format!("onChangeOf: {{ a: body.a, {name}: {empty} }}"));
+            assert_finds(&text, Level::Error, &format!("onChangeOf.{name}: "));
+        }
+    }
 }
 
 #[test]
@@ -538,6 +544,23 @@ fn tried_capture_needs_a_body() {
         assert!(failure.to_string().contains(why), "{failure}");
     }
     assert_eq!(try_with("Content-Length: 0").unwrap().0, Exit::Success);
+}
+
+#[test]
+fn a_trial_drops_null_fields_as_a_server_does() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("push.http");
+    let capture = "POST /hooks/demo/github HTTP/1.1\nX-GitHub-Event: push\nContent-Type: application/json\n\n{}";
+    fs::write(&path, capture).unwrap();
+    let args = Args {
+        output: Format::Text,
+        files: vec!["-".into()],
+        tried: Some(path),
+    };
+    for more in ["  filters:", "    details: { id: }"] {
+        let (_, said) = run_with(&args, &with(more)).unwrap();
+        assert!(said.contains("github_push"), "{more}: {said}");
+    }
 }
 
 #[test]

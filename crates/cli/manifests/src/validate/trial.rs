@@ -9,6 +9,7 @@ mod sharing;
 use std::fmt;
 
 use serde::Serialize;
+use serde_json::Value;
 
 pub(super) use self::ingestor::trial_event;
 use self::{
@@ -31,7 +32,7 @@ pub(super) struct Trial {
 /// Returns what the valid `documents` would do with the content of a file. Fails if that can't be read.
 pub(super) fn run(documents: &[Document], file: &[u8]) -> Result<Trial, String> {
     let mut sample = Sample::read(file)?;
-    let parse = |document: &Document| serde_json::from_value(document.object.clone()).ok();
+    let parse = |document: &Document| serde_json::from_value(as_stored(&document.object)).ok();
     let ingestors = documents.iter().filter(|it| kind(&it.object) == "Ingestor");
     let ingestors: Vec<(_, Ingestor)> = ingestors.filter_map(|it| Some((it, parse(it)?))).collect();
     // Some senders post objects of Kubernetes, as Trivy does with its reports.
@@ -80,6 +81,19 @@ pub(super) fn run(documents: &[Document], file: &[u8]) -> Result<Trial, String> 
         ingestors,
         reactions,
     })
+}
+
+/// Returns an object without its null fields, such as `labelSelector:` in YAML, which an API server drops.
+fn as_stored(written: &Value) -> Value {
+    if let Some(items) = written.as_array() {
+        return items.iter().map(as_stored).collect();
+    }
+    let Some(fields) = written.as_object() else {
+        return written.clone();
+    };
+    let set = fields.iter().filter(|(_, value)| !value.is_null());
+    set.map(|(name, value)| (name.clone(), as_stored(value)))
+        .collect()
 }
 
 impl Trial {
