@@ -1899,26 +1899,29 @@ spec:
                   rule: "!has(self.tls) || !has(self.plaintext) || !self.plaintext"
                 - message: "handshakeFirst is about TLS, which plaintext turns off: remove one of the two"
                   rule: "!has(self.handshakeFirst) || !self.handshakeFirst || !has(self.plaintext) || !self.plaintext"
+              onlyNew:
+                description: "Whether to send only new Observations that `minSeverity` and `when` select. Otherwise the receiver also hears when a finding or a proposal changes or ends, and gets the end of all that it was told of. Default: true with `webhook.body` or `pagerDuty.key`, else false."
+                type: boolean
               pagerDuty:
                 description: "A PagerDuty service: each Observation is an event of its Events API v2."
                 properties:
                   key:
-                    description: "CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. The cluster's name, if it has one, is put before it. Default: the cluster, the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name."
+                    description: "CEL expression over `event` that gives the incident's key: Observations with the same key belong to one incident. The cluster's name, if it has one, is put before it. Default: the cluster, the namespace, source and resource, and what names the alert: `details.fingerprint`, else `details.alertname` with `details.labels`. The event type is part of it, too, unless `ended` or `resolveIf` is set and the alert or its resource has a name. A finding or a proposal has the cluster, the namespace, the source and its `lifecycle.id`."
                     maxLength: 4096
                     minLength: 1
                     type: string
                   resendSince:
                     description: >-
                       Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
-                      Observations that were created since then are sent again. An incident that is resolved
-                      may page once more.
+                      Observations that were created or have changed since then are sent again. An incident
+                      that is resolved may page once more.
                     format: date-time
                     maxLength: 35
                     pattern: >-
                       ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                     type: string
                   resolveIf:
-                    description: "CEL expression over `event`. Where it is true, the Observation resolves the incident, and is sent whatever its severity. Default: where `event.ended` is true; `minSeverity` then also applies to resolving events."
+                    description: "CEL expression over `event`. Where it is true, the Observation resolves the incident, and is sent whatever its severity. Default: where `event.ended` is true; `minSeverity` then also applies to resolving events. It isn't asked about the end of a finding or a proposal, nor about an end that is sent only because its beginning was."
                     maxLength: 4096
                     minLength: 1
                     type: string
@@ -1961,7 +1964,7 @@ spec:
                   resendSince:
                     description: >-
                       Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
-                      Observations that were created since then are sent again.
+                      Observations that were created or have changed since then are sent again.
                     format: date-time
                     maxLength: 35
                     pattern: >-
@@ -2097,7 +2100,7 @@ spec:
                   resendSince:
                     description: >-
                       Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
-                      Observations that were created since then are sent again.
+                      Observations that were created or have changed since then are sent again.
                     format: date-time
                     maxLength: 35
                     pattern: >-
@@ -2142,7 +2145,8 @@ spec:
                   resendSince:
                     description: >-
                       Time such as `2026-03-01T14:00:00Z`. Whenever it is changed, the stored
-                      Observations that were created since then are sent again, with the same ids.
+                      Observations that were created or have changed since then are sent again, with the same
+                      ids.
                     format: date-time
                     maxLength: 35
                     pattern: >-
@@ -3364,6 +3368,8 @@ spec:
               rule: "!(has(self.http) || has(self.kafka) || has(self.nats)) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')"
             - message: "when, allNamespaces and minSeverity choose Observations, and subscribers get the events of Ingestors: use subscribers.when and subscribers.namespaceSelector"
               rule: "!has(self.subscribers) || (!has(self.when) && !(has(self.allNamespaces) && self.allNamespaces) && self.minSeverity == 'info')"
+            - message: "onlyNew chooses Observations, and this receiver gets the events of Ingestors: remove it"
+              rule: "!has(self.onlyNew) || !(has(self.http) || has(self.kafka) || has(self.nats) || has(self.subscribers))"
           status:
             default:
               observedGeneration: -1
@@ -3559,6 +3565,13 @@ spec:
                 - holder
                 - podUID
                 type: object
+              recentNews:
+                description: >-
+                  Hashes of the latest messages that `source` covers and that have a `lifecycle`.
+                  By them, a core that takes over tells a change from a later write of the same
+                  Observation.
+                maxLength: 2048
+                type: string
               refused:
                 description: >-
                   Observations that the receiver has refused. They are skipped, and only
@@ -3810,7 +3823,7 @@ spec:
                     maxLength: 507
                     type: string
                   since:
-                    description: Creation time of the oldest one.
+                    description: When the oldest one was created or changed.
                     format: date-time
                     maxLength: 35
                     pattern: >-

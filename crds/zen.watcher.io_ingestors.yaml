@@ -95,6 +95,11 @@ spec:
                       Observation of its alert is a beginning. An alert is named by its `resource`, and by
                       `details.fingerprint` or else `details.alertname` with `details.labels`.
                     type: boolean
+                  scope:
+                    description: "CEL expression over `body` that names what a watched report has examined, such as a workload's container. A finding is `Fixed` once a report with its scope lacks it, and stays open while its workload has no report. If it gives no value, nothing is `Fixed`. Absent: the scope is the report's namespace and name, and the findings of a deleted report end as `Unreported`."
+                    maxLength: 4096
+                    minLength: 1
+                    type: string
                   strategy:
                     default: event
                     description: "How many Observations the events make. `event`: one for each event id; `fingerprint`: one for each fingerprint and window; `aggregate`: the same, and it counts its events. A delivery that two gateways accepted counts once, with the exceptions in docs/contract.md."
@@ -105,10 +110,10 @@ spec:
                     type: string
                   untilAbsentFor:
                     description: >-
-                      Keep one Observation for each fingerprint until nothing has reported it for
-                      this period, 10s to 30d, and its TTL is over. It overrides `window`. Choose at least
-                      twice the time between two scans. An informer then reads all its objects again
-                      four times in each period.
+                      Keep one Observation, a finding, for each fingerprint. It ends as `Unreported`
+                      if nothing has reported it for this period, 10s to 30d. It overrides `window`.
+                      Choose at least twice the time between two scans. An informer then reads all its
+                      objects again four times in each period.
                     maxLength: 22
                     minLength: 2
                     pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
@@ -116,6 +121,15 @@ spec:
                     x-kubernetes-validations:
                     - message: must be at least 10s and at most 30d
                       rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 10 && s <= 2592000)"
+                  updateOn:
+                    description: "Fields that a finding follows: `severity`, `details` or `details.NAME`. If one differs in a report with a later `detectedAt`, the finding takes that report's `severity` and `details`. Absent: it keeps those of its first report."
+                    items:
+                      maxLength: 4096
+                      minLength: 1
+                      type: string
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-type: atomic
                   window:
                     default: 10m
                     description: >-
@@ -131,10 +145,10 @@ spec:
                       rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 10 && s <= 86400)"
                 type: object
                 x-kubernetes-validations:
-                - message: "fields makes the fingerprint: strategies fingerprint and aggregate need it, strategy event has none"
-                  rule: (self.strategy == 'event') == (!has(self.fields) || self.fields.size() == 0)
                 - message: untilAbsentFor needs the strategy fingerprint
                   rule: "!has(self.untilAbsentFor) || self.strategy == 'fingerprint'"
+                - message: "scope and updateOn are for findings: set untilAbsentFor, or remove them"
+                  rule: has(self.untilAbsentFor) || (!has(self.scope) && !has(self.updateOn))
               enabled:
                 default: true
                 description: >-
@@ -182,8 +196,16 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              mapping:
+                description: A built-in mapping.
+                enum:
+                - trivy
+                - kyverno
+                type: string
               normalize:
-                description: "Mapping of an event to the fields of its Observation. Absent: events make no Observations, and are only forwarded."
+                description: >-
+                  Mapping of an event to the fields of its Observation. Without it or `mapping`,
+                  events make no Observations, and are only forwarded.
                 properties:
                   category:
                     description: "Area that the event concerns: security, compliance, infrastructure, performance, operations or cost. Common synonyms are accepted."
@@ -776,12 +798,12 @@ spec:
                           maxLength: 4096
                           minLength: 1
                           type: string
-                        description: "Up to eight names, each with a CEL expression over `body`. An update is then an event only if one of their values differs. `headers.change` is `created`, `updated` or `unknown`, and an update's `headers.changes` reads like `image: a → b`."
+                        description: "Up to eight names, each with a CEL expression over `body`. An update is then an event only if one of their values differs. `headers.change` is `created`, `updated` or `unknown`, and an update's `headers.changes` reads like `replicas: 2 → 3`. A name that ends in `.*` takes a list of `[key, value]` pairs, each compared alone: `image[web]: a → b`. `headers.manager` names the field manager that made the change, if that is known."
                         maxProperties: 8
                         type: object
                         x-kubernetes-validations:
-                        - message: names must be up to 63 letters, digits, `_`, `.` and `-`
-                          rule: self.all(name, name.matches('^[A-Za-z0-9_.-]{1,63}$'))
+                        - message: names must be up to 63 letters, digits, `_`, `.` and `-`, and may end in `.*`
+                          rule: self.all(name, name.matches('^[A-Za-z0-9_.-]{1,63}([.][*])?$'))
                       resource:
                         description: "The kind's plural name in lower case, as in RBAC rules: `deployments`."
                         maxLength: 63
@@ -2445,6 +2467,21 @@ spec:
             required:
             - source
             type: object
+            x-kubernetes-validations:
+            - fieldPath: .mapping
+              message: "mapping supplies explode, normalize, and dedup's fields, scope and updateOn: remove these, or replace mapping by what `zen-fabric init NAME --expand` prints"
+              rule: "!has(self.mapping) || !(has(self.explode) || has(self.normalize) || (has(self.dedup) && ((has(self.dedup.fields) && self.dedup.fields.size() > 0) || has(self.dedup.scope) || (has(self.dedup.updateOn) && self.dedup.updateOn.size() > 0))))"
+            - fieldPath: .mapping
+              message: "mapping reads watched reports, and needs source.informer: for a webhook, start from examples/trivy-operator.yaml or examples/policy-reporter.yaml"
+              rule: "!has(self.mapping) || has(self.source.informer)"
+            - fieldPath: .mapping
+              message: "mapping makes findings: add `dedup: {strategy: fingerprint, untilAbsentFor: 48h}`, or another period"
+              rule: "!has(self.mapping) || (has(self.dedup) && has(self.dedup.untilAbsentFor))"
+            - fieldPath: .dedup
+              message: "fields makes the fingerprint: strategies fingerprint and aggregate need it, strategy event has none"
+              rule: >-
+                has(self.mapping) || !has(self.dedup) || (self.dedup.strategy != 'event') ==
+                (has(self.dedup.fields) && self.dedup.fields.size() > 0)
           status:
             default:
               observedGeneration: -1
@@ -3342,6 +3379,32 @@ spec:
                 maximum: 9007199254740991.0
                 minimum: 1.0
                 type: integer
+              unscanned:
+                description: "Open findings whose workload has no report, as during a rescan or after a failed one. Absent: there are none."
+                properties:
+                  findings:
+                    description: Number of these findings.
+                    maximum: 9007199254740991.0
+                    minimum: 1.0
+                    type: integer
+                  unreadable:
+                    description: "Why one of the workloads can't be read. Its findings aren't renewed, and end as `Unreported`. Absent: all can be read."
+                    maxLength: 512
+                    type: string
+                  workloads:
+                    description: >-
+                      The ten workloads that have lacked a report for longest, such as `Deployment
+                      shop/web`.
+                    items:
+                      maxLength: 381
+                      type: string
+                    maxItems: 10
+                    type: array
+                    x-kubernetes-list-type: atomic
+                required:
+                - findings
+                - workloads
+                type: object
               waiting:
                 description: >-
                   Number of events that wait in each gateway's journal. Gateways without waiting
@@ -3401,7 +3464,7 @@ spec:
           rule: "!has(self.spec.failingAfter) || (has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) > 0"
         - fieldPath: .spec.normalize
           message: "events must go somewhere: set normalize for Observations, or output.destinations, or output.keepFor"
-          rule: "((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + (has(self.spec.normalize) ? 1 : 0) + ((has(self.spec.output) && has(self.spec.output.keepFor)) ? 1 : 0)) > 0"
+          rule: "((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) + ((has(self.spec.normalize) || has(self.spec.mapping)) ? 1 : 0) + ((has(self.spec.output) && has(self.spec.output.keepFor)) ? 1 : 0)) > 0"
         - fieldPath: .spec.output.destinations
           message: "only requests to a webhook are forwarded: make Observations with normalize, and send those"
           rule: "(has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) == 0 || (has(self.spec.source.webhook) || has(self.spec.source.subscription))"
@@ -3411,9 +3474,9 @@ spec:
         - fieldPath: .spec.normalize
           message: "explode, filters and dedup are for Observations, and need normalize: choose the events to forward with output.destinations[].when"
           rule: >-
-            has(self.spec.normalize) || (!has(self.spec.explode) &&
-            (!has(self.spec.filters) || self.spec.filters.size() == 0) && (!has(self.spec.dedup) ||
-            self.spec.dedup.strategy == 'event'))
+            (has(self.spec.normalize) || has(self.spec.mapping)) ||
+            (!has(self.spec.explode) && (!has(self.spec.filters) || self.spec.filters.size() == 0) &&
+            (!has(self.spec.dedup) || self.spec.dedup.strategy == 'event'))
         - fieldPath: .spec.source.webhook.response.after
           message: must be the name of an entry of output.destinations
           rule: "!(has(self.spec.source.webhook) && has(self.spec.source.webhook.response) && has(self.spec.source.webhook.response.after)) || ((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) > 0 && self.spec.output.destinations.exists(entry, entry.name == self.spec.source.webhook.response.after))"
@@ -3444,6 +3507,9 @@ spec:
         - fieldPath: .spec.dedup.untilAbsentFor
           message: "untilAbsentFor can't stand beside source.informer.onChangeOf, since unchanged objects must renew their findings: remove one of the two"
           rule: "!(has(self.spec.dedup) && has(self.spec.dedup.untilAbsentFor)) || !has(self.spec.source.informer) || !has(self.spec.source.informer.onChangeOf)"
+        - fieldPath: .spec.dedup.scope
+          message: "scope needs an informer, since a webhook doesn't show which reports exist: remove it"
+          rule: "!has(self.spec.dedup) || !has(self.spec.dedup.scope) || has(self.spec.source.informer)"
         - fieldPath: .status.owner
           message: "never goes, its epoch never falls, and at the same epoch the holder stays: a later owner has written"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.owner) || (has(self.status) && has(self.status.owner) && (self.status.owner.epoch > oldSelf.status.owner.epoch || (self.status.owner.epoch == oldSelf.status.owner.epoch && self.status.owner.holder == oldSelf.status.owner.holder)))"

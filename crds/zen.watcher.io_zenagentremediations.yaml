@@ -380,8 +380,12 @@ spec:
               targetUid:
                 description: >-
                   UID of the object. If the object is deleted and created again, the new one
-                  isn't changed.
+                  isn't changed without a new plan.
                 maxLength: 128
+                type: string
+              warning:
+                description: Names Flux or Argo CD if it manages the object, and so may revert the change.
+                maxLength: 512
                 type: string
             type: object
         required:

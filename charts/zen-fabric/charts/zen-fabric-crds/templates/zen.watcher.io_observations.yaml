@@ -39,13 +39,17 @@ spec:
       jsonPath: .spec.resource.name
       name: Resource
       type: string
+    - description: The namespace of what it is about.
+      jsonPath: .spec.resource.namespace
+      name: Resource-NS
+      type: string
     - description: How many events it stands for.
       jsonPath: .spec.count
       name: Count
       type: integer
-    - description: True for a finding that no watched report has any more.
-      jsonPath: .metadata.labels.zen\.io/absent
-      name: Absent
+    - description: Open, or why it has ended. A plain event has no state.
+      jsonPath: .spec.lifecycle.state
+      name: State
       type: string
     - description: When it was written.
       jsonPath: .metadata.creationTimestamp
@@ -78,7 +82,8 @@ spec:
           spec:
             description: >-
               An event in a uniform format, whatever its sender was. Once it is written, only
-              the counts of an aggregate change.
+              its `lifecycle`, the counts of an aggregate, and the severity and details of a
+              finding change.
             properties:
               applied:
                 description: >-
@@ -185,6 +190,60 @@ spec:
                 pattern: >-
                   ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
                 type: string
+              lifecycle:
+                description: >-
+                  State of a finding, an alert, a proposal or a failing delivery. Absent in plain
+                  events.
+                properties:
+                  by:
+                    description: The filter or the user that has ended it.
+                    maxLength: 253
+                    type: string
+                  changedAt:
+                    description: "When it has last changed in a way of which Destinations tell. Absent: only its creation was news."
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                  endedAt:
+                    description: "When it has ended. Absent: it is open."
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                  id:
+                    description: >-
+                      Names the thing that is open. All its Observations and messages have it, and so
+                      does the label `zen.io/alert-id`.
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: is immutable
+                      rule: self == oldSelf
+                  openedAt:
+                    description: When it was first open. Repeats and a reopening don't change that.
+                    format: date-time
+                    maxLength: 35
+                    pattern: >-
+                      ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                    type: string
+                  state:
+                    description: "`Open`, or the evidence by which it has ended. A finding ends as `Fixed`, `Gone`, `Accepted`, `Replaced` or `Unreported`, an alert as `Resolved` or `Replaced`, and a proposal as `Decided`, `Withdrawn` or `Expired`. Later releases may add states."
+                    maxLength: 63
+                    minLength: 1
+                    type: string
+                required:
+                - id
+                - openedAt
+                - state
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .endedAt
+                  message: must be set exactly if the state isn't Open
+                  rule: has(self.endedAt) == (self.state != 'Open')
               resource:
                 description: The Kubernetes object or other thing that the event is about.
                 properties:
@@ -214,9 +273,6 @@ spec:
                 - low
                 - info
                 type: string
-                x-kubernetes-validations:
-                - message: is immutable
-                  rule: self == oldSelf
               source:
                 description: Source of the event, usually the Ingestor's name.
                 maxLength: 63
@@ -227,7 +283,7 @@ spec:
                 - message: is immutable
                   rule: self == oldSelf
               ttlSecondsAfterCreation:
-                description: "Seconds after its creation until this Observation is removed. Absent: it stays."
+                description: "Seconds until this Observation is removed. They count from `lifecycle.endedAt`, or without it from the creation. An open finding, proposal or failing delivery stays until it ends. Absent: it stays."
                 maximum: 315360000.0
                 minimum: 60.0
                 type: integer
@@ -250,11 +306,16 @@ spec:
               rule: >-
                 has(self.resource) == has(oldSelf.resource) && (!has(self.resource) ||
                 self.resource == oldSelf.resource)
+            - fieldPath: .severity
+              message: is immutable
+              rule: >-
+                (has(self.lifecycle) && !has(self.ended)) || (has(self.severity) ==
+                has(oldSelf.severity) && (!has(self.severity) || self.severity == oldSelf.severity))
             - fieldPath: .details
               message: is immutable
               rule: >-
-                has(self.details) == has(oldSelf.details) && (!has(self.details) ||
-                self.details == oldSelf.details)
+                (has(self.lifecycle) && !has(self.ended)) || (has(self.details) ==
+                has(oldSelf.details) && (!has(self.details) || self.details == oldSelf.details))
             - fieldPath: .ttlSecondsAfterCreation
               message: is immutable
               rule: >-
@@ -297,6 +358,8 @@ spec:
     - jsonPath: .spec.severity
     - jsonPath: .spec.category
     - jsonPath: .spec.eventType
+    - jsonPath: .spec.lifecycle.state
+    - jsonPath: .spec.resource.namespace
     served: true
     storage: true
     subresources:

@@ -322,8 +322,8 @@ spec:
                 type: integer
               handledUntil:
                 description: >-
-                  The rule has processed all Observations that were created up to this time, and
-                  ignores their updates.
+                  The rule has processed all Observations that were created or reopened up to
+                  this time.
                 format: date-time
                 maxLength: 35
                 pattern: >-
