@@ -1,6 +1,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795600805000) }"
   labels:
     zen-sample: scanner
+    zen.io/alert-id: f5cbxmse4b550hh40vjk
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: acme
   name: scanner-f5cbxmse4b550hh40vjk
@@ -22,6 +23,10 @@
       summary: TLS_RSA_WITH_3DES_EDE_CBC_SHA is offered
     detectedAt: "2026-11-23T09:00:00Z"
     eventType: finding_tls_weak_cipher
+    lifecycle:
+      id: f5cbxmse4b550hh40vjk
+      openedAt: "2026-11-23T10:00:05Z"
+      state: Open
     resource:
       apiVersion: networking.k8s.io/v1
       kind: Ingress
@@ -33,6 +38,7 @@
 - dedup: "Fingerprint { window_end: Millis(1795600805000) }"
   labels:
     zen-sample: scanner
+    zen.io/alert-id: 3n6g7yy12kepeda0y4xd
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: acme
   name: scanner-3n6g7yy12kepeda0y4xd
@@ -52,6 +58,10 @@
       summary: sshd answers on 0.0.0.0:22
     detectedAt: "2026-11-23T09:00:00Z"
     eventType: finding_open_port_22
+    lifecycle:
+      id: 3n6g7yy12kepeda0y4xd
+      openedAt: "2026-11-23T10:00:05Z"
+      state: Open
     resource:
       kind: Node
       name: worker-3

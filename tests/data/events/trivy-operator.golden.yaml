@@ -1,8 +1,9 @@
 - dedup: "Fingerprint { window_end: Millis(1795600805000) }"
   labels:
+    zen.io/alert-id: fey2xx5hhr4qb8amjff5
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: trivy
-  name: trivy-q5n77rqevhk0t1dg97xq
+  name: trivy-fey2xx5hhr4qb8amjff5
   spec:
     category: security
     count: 1
@@ -19,6 +20,10 @@
       url: https://avd.aquasec.com/nvd/cve-2024-45491
     detectedAt: "2026-11-23T10:00:00Z"
     eventType: vulnerability_found
+    lifecycle:
+      id: fey2xx5hhr4qb8amjff5
+      openedAt: "2026-11-23T10:00:05Z"
+      state: Open
     resource:
       kind: Deployment
       name: ledger
@@ -28,9 +33,10 @@
     ttlSecondsAfterCreation: 172800
 - dedup: "Fingerprint { window_end: Millis(1795600805000) }"
   labels:
+    zen.io/alert-id: wqy8xcd33zf6x1hndys6
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: trivy
-  name: trivy-j0yr1ykznb2eydexjdan
+  name: trivy-wqy8xcd33zf6x1hndys6
   spec:
     category: security
     count: 1
@@ -47,6 +53,10 @@
       url: https://avd.aquasec.com/nvd/cve-2024-34156
     detectedAt: "2026-11-23T10:00:00Z"
     eventType: vulnerability_found
+    lifecycle:
+      id: wqy8xcd33zf6x1hndys6
+      openedAt: "2026-11-23T10:00:05Z"
+      state: Open
     resource:
       kind: Deployment
       name: ledger

@@ -29,13 +29,13 @@
   body:
     alerts:
       - <<: *disk
-        labels: { alertname: IngressErrors, namespace: ingress-nginx, pod: controller-0, exported_namespace: shop }
+        labels: { alertname: IngressErrors, severity: critical, namespace: ingress-nginx, pod: controller-0, exported_namespace: shop }
         fingerprint: "00000000000000e1"
       - <<: *disk
-        labels: { alertname: Crashes, namespace: monitoring, pod: kube-state-metrics-0, node: node-1, exported_namespace: shop, exported_pod: web-0 }
+        labels: { alertname: Crashes, severity: critical, namespace: monitoring, pod: kube-state-metrics-0, node: node-1, exported_namespace: shop, exported_pod: web-0 }
         fingerprint: "00000000000000e2"
       - <<: *disk
-        labels: { alertname: Slow, namespace: shop, pod: web-1, exported_namespace: shop }
+        labels: { alertname: Slow, severity: critical, namespace: shop, pod: web-1, exported_namespace: shop }
         fingerprint: "00000000000000e3"
   makes:
     - resource: { kind: Namespace, namespace: shop, name: shop }

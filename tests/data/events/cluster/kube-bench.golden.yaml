@@ -1,5 +1,6 @@
 - dedup: "Fingerprint { window_end: Millis(1795600805000) }"
   labels:
+    zen.io/alert-id: y142v1vpe9mdckykx44c
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: kube-bench
   name: kube-bench-y142v1vpe9mdckykx44c
@@ -19,6 +20,10 @@
         restrictive (Automated)
     detectedAt: "2026-11-23T10:00:05Z"
     eventType: benchmark_failed
+    lifecycle:
+      id: y142v1vpe9mdckykx44c
+      openedAt: "2026-11-23T10:00:05Z"
+      state: Open
     resource:
       kind: Node
       name: node-1

@@ -1,8 +1,9 @@
 - dedup: "Fingerprint { window_end: Millis(1795600805000) }"
   labels:
+    zen.io/alert-id: k1zh3t9b9yvchx5hragk
     zen.io/event: bx0t5p24q1pzm0t9hc1f
     zen.io/source: trivy-reports
-  name: trivy-reports-5nnwvmz9spsmvxjrk11h
+  name: trivy-reports-k1zh3t9b9yvchx5hragk
   spec:
     category: security
     count: 1
@@ -19,6 +20,10 @@
       url: https://avd.aquasec.com/nvd/cve-2024-5535
     detectedAt: "2026-11-23T09:58:00Z"
     eventType: vulnerability_found
+    lifecycle:
+      id: k1zh3t9b9yvchx5hragk
+      openedAt: "2026-11-23T10:00:05Z"
+      state: Open
     resource:
       kind: Deployment
       name: shop
