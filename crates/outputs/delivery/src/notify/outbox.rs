@@ -87,6 +87,7 @@ pub struct Outbox<P> {
     scan: ScanWait,
     in_flight: Option<Attempt<P>>,
     set_aside: SetAside<P>,
+    skipped_ends: unselected::SkippedEnds,
     round: Round,
     /// True for a webhook, whose code may fail on one Observation with any status. PagerDuty's 500 is its own fault.
     counts_all_errors: bool,
@@ -116,6 +117,7 @@ impl<P: Clone> Outbox<P> {
             scan: ScanWait::default(),
             in_flight: None,
             set_aside: SetAside::new(),
+            skipped_ends: unselected::SkippedEnds::default(),
             round: Round::Begins,
             counts_all_errors: spec.webhook.is_some(),
             front_strikes: 0,
@@ -224,6 +226,7 @@ impl<P: Clone> Outbox<P> {
                 ..MessageContent::default()
             });
         }
+        self.overtake_ends();
         let is_single = self.left_to_send_singly > 0 || !self.set_aside.is_empty();
         let message = match self.batching {
             Batching::Summary(_) => Message {
@@ -256,13 +259,13 @@ impl<P: Clone> Outbox<P> {
 
     /// Processes the result of the message in flight. Returns its Observation if that is skipped.
     pub fn on_answer(&mut self, now: Instant, reply: &Reply<'_>) -> Option<Rejection> {
+        let attempt = self.in_flight.take()?;
+        let reply = &self.judge(&attempt, reply);
         let is_accepted = reply.verdict() == Verdict::Accepted;
         let mut skipped = None;
-        match self.in_flight.take()? {
+        match attempt {
+            end if self.is_refused_end(&end, reply) => skipped = self.skip_at_once(now, end, reply),
             Attempt::Queued(message) if is_accepted => self.on_queued_accepted(now, message),
-            Attempt::Queued(message) if self.refuses_unselected_end(&message, reply) => {
-                skipped = self.skip_at_once(now, message, reply);
-            }
             Attempt::Queued(message) => self.on_queued_failed(now, message, reply),
             Attempt::SetAside(index) if is_accepted => {
                 if matches!(self.round, Round::TriesLater { .. }) {
@@ -363,6 +366,7 @@ impl<P: Clone> Outbox<P> {
         let was_overtaken = mem::take(&mut suspect.is_overtaken);
         if was_overtaken && suspect.strikes >= MAX_STRIKES {
             let observation = suspect.item.namespaced_name();
+            self.skipped_ends.note(&suspect.item, reply);
             self.remove_set_aside(index);
             if reply.verdict() != Verdict::Refused {
                 // An outage may have begun again, so the next skip needs another success.

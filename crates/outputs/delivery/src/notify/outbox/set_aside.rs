@@ -47,9 +47,12 @@ impl<P> SetAside<P> {
         self.suspects.is_empty()
     }
 
+    pub(super) fn items(&self) -> impl Iterator<Item = &Item> {
+        self.suspects.iter().map(|suspect| &suspect.item)
+    }
+
     pub(super) fn bytes(&self) -> usize {
-        let suspects = self.suspects.iter();
-        suspects.map(|suspect| suspect.item.body.len()).sum()
+        self.items().map(|item| item.body.len()).sum()
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{Batching, Bench, Outbox, Reply, item, reply};
+use crate::notify::news::tests::{CHANGED_AT, finding};
 
 const HOUR: u64 = 3_600;
 
@@ -58,17 +59,84 @@ fn exactly_the_failing_observations_are_skipped() {
     }
 }
 
+fn put_ends(bench: &mut Bench, numbers: &[u32]) {
+    for number in numbers {
+        let end = item(&number.to_string(), "info").into_unselected_end(false);
+        bench.outbox.push(end);
+        bench.outbox.push_checkpoint(*number);
+    }
+}
+
+#[test]
+fn a_server_error_on_every_unselected_end_blocks_nothing() {
+    let (ends, later_ends): (Vec<u32>, Vec<u32>) = ((1..=200).collect(), (203..=300).collect());
+    // After three hours, no more can be set aside.
+    for (batch, alone_for) in [(1, 0), (10, 0), (1, 3 * HOUR), (10, 3 * HOUR)] {
+        let mut bench = bench_with(batch, 0);
+        put_ends(&mut bench, &ends);
+        let mut skipped = bench.run(alone_for, |_| 500).skipped;
+        assert!(skipped.is_empty());
+        for number in [201, 202] {
+            bench.put([number]);
+            let results = bench.run(180, failing_on(&ends, 500));
+            assert_eq!(results.accepted, [number]);
+            skipped.extend(results.skipped);
+        }
+        assert_eq!(skipped, ends);
+        assert_eq!(bench.outbox.take_progress(), Some(202));
+
+        put_ends(&mut bench, &later_ends);
+        bench.put([301]);
+        let results = bench.run(1, failing_on(&later_ends, 500));
+        assert_eq!(results.skipped, later_ends);
+        assert_eq!(results.accepted, [301]);
+
+        // The same status for another Observation shows an outage.
+        bench.put([302]);
+        put_ends(&mut bench, &[303]);
+        assert!(bench.run(HOUR, |_| 500).skipped.is_empty());
+        assert_eq!(bench.run(HOUR, |_| 200).accepted, [302, 303]);
+    }
+}
+
+#[test]
+fn an_outage_costs_no_unselected_end_and_one_success_in_it_at_most_one() {
+    for (accepted, skipped) in [(None, vec![]), (Some(201), vec![1])] {
+        let mut bench = bench_with(1, 0);
+        put_ends(&mut bench, &Vec::from_iter(1..=200));
+        bench.put(201..=205);
+        let status_of = |number| if accepted == Some(number) { 200 } else { 500 };
+        let outage = bench.run(3 * HOUR, status_of);
+        assert_eq!(outage.skipped, skipped);
+        let mut all = [outage.skipped, outage.accepted].concat();
+        all.extend(bench.run(HOUR, |_| 200).accepted);
+        all.sort_unstable();
+        assert_eq!(all, Vec::from_iter(1..=205));
+        assert_eq!(bench.outbox.take_progress(), Some(205));
+    }
+}
+
+#[test]
+fn a_reopening_never_overtakes_its_own_end() {
+    let mut bench = bench_with(1, 0);
+    put_ends(&mut bench, &[1]);
+    let end = finding("Fixed", Some(CHANGED_AT)).into_unselected_end(false);
+    for (name, mut news) in [("2", end), ("3", finding("Open", Some(CHANGED_AT)))] {
+        news.metadata.name = name.into();
+        bench.outbox.push(news);
+    }
+    bench.put([4]);
+    let results = bench.run(HOUR, failing_on(&[1], 500));
+    assert_eq!(results.accepted, [4, 2, 3]);
+}
+
 #[test]
 fn refused_ends_that_nothing_selects_block_nothing() {
     let ends: Vec<u32> = (2..=200).collect();
     for (batch, first_status, last) in [(1, 200, 201), (10, 200, 201), (1, 400, 201), (1, 400, 200)]
     {
         let mut bench = bench_with(batch, 1);
-        for number in &ends {
-            let end = item(&number.to_string(), "info").into_unselected_end(false);
-            bench.outbox.push(end);
-            bench.outbox.push_checkpoint(*number);
-        }
+        put_ends(&mut bench, &ends);
         bench.put(201..=last);
         let outage = bench.run(HOUR, |_| 429);
         assert!(outage.skipped.is_empty());
