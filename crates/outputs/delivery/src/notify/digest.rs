@@ -121,7 +121,13 @@ impl MessageContent {
         if let Some(count) = self.omitted_counts.get_mut(severity as usize) {
             *count += 1;
         }
-        self.count_in_group(format!("{}/{}", item.spec.source, item.spec.event_type), 1);
+        let group = format!("{}/{}", item.spec.source, item.spec.event_type);
+        // A fix has the type of its finding, and must not be counted as another one.
+        let group = match item.lifecycle().filter(|_| item.is_end_by_change()) {
+            Some(lifecycle) => format!("{group} [{}]", lifecycle.state.to_lowercase()),
+            None => group,
+        };
+        self.count_in_group(group, 1);
     }
 
     fn count_in_group(&mut self, group: String, count: u64) {
@@ -149,7 +155,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::notify::sample_item;
+    use crate::notify::{
+        news::tests::{CHANGED_AT, finding},
+        sample_item,
+    };
 
     fn item(ingestor: &str, event_type: &str, severity: &str) -> Item {
         sample_item(json!({
@@ -188,6 +197,18 @@ mod tests {
         assert_eq!(types(&content), ["cve", "shell", "proposed"]);
         assert_eq!(content.len(), 30_002);
         assert_eq!(content.omitted_groups["test/cve"], 29_999);
+    }
+
+    #[test]
+    fn omitted_ends_are_counted_apart_from_new_findings() {
+        let mut content = MessageContent::default();
+        for (state, count) in [("Open", 12), ("Fixed", 3), ("Gone", 4)] {
+            let mut news = finding(state, Some(CHANGED_AT)).into_news(false);
+            news.spec.event_type = "cve".into();
+            (0..count).for_each(|_| content.add(news.clone()));
+        }
+        let expected = json!({ "test/cve": 2, "test/cve [fixed]": 3, "test/cve [gone]": 4 });
+        assert_eq!(json!(content.omitted_groups), expected);
     }
 
     #[test]
