@@ -19,6 +19,7 @@ pub struct Metrics {
     pub(crate) sent: IntCounter,
     pub(crate) refused: IntCounter,
     pub(crate) when_failed: IntCounter,
+    pub(crate) left_out: IntCounter,
     behind: DestinationGauge,
     unsent: DestinationGauge,
     silent_journals: DestinationGauge,
@@ -57,6 +58,10 @@ impl Metrics {
             when_failed: add.counter(
                 "destination_when_failed_total",
                 "Observations that Destinations have skipped because their `when` failed.",
+            )?,
+            left_out: add.counter(
+                "destination_audience_full_total",
+                "Open Observations that a Destination has selected, and whose audience had no room for it.",
             )?,
             behind: gauge(
                 "destination_behind_since_timestamp_seconds",

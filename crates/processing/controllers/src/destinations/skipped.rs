@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use ::delivery::Rejection;
 use tracing::warn;
 
-use super::run::DestinationLoop;
+use super::{run::DestinationLoop, status::AUDIENCE_FULL};
 use crate::{conditions::to_timestamp, events::Events};
 use api::destination::{ANSWER, Refusals};
 
@@ -66,7 +66,10 @@ impl DestinationLoop {
         let note = format!(
             "too many Destinations select Observation {observation}, so this one hears of its end only if it selects that too; narrow the `when` of others"
         );
-        self.create_event("AudienceFull", note);
+        self.shared.metrics.left_out.inc();
+        self.state
+            .note_full_audience(&note, self.context.now().wall);
+        self.create_event(AUDIENCE_FULL, note);
     }
 
     /// Creates the Event in a task of its own, so that a slow API server doesn't hold up later Observations.

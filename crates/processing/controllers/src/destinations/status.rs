@@ -33,6 +33,11 @@ const RECEIVER_FAILURES: [&str; 3] = ["ReceiverFails", "ReceiverRefuses", "Unrea
 /// Difference between the API server's clock and a core's that isn't corrected, and a second for rounded times.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(6);
 
+pub(super) const AUDIENCE_FULL: &str = "AudienceFull";
+
+/// Time for which a full audience is reported: as long as `check` reports a skipped Observation.
+const AUDIENCE_FULL_FOR: Duration = Duration::from_mins(10);
+
 /// Returns whether a Destination follows one namespace or all, as text: a stored list position fits only one of them.
 const fn scope_name(destination: &Destination) -> &'static str {
     if destination.spec.all_namespaces {
@@ -91,6 +96,8 @@ pub(super) struct SendingState {
     pub(super) spec_error: Option<String>,
     /// The last failure of another expression than `when`.
     pub(super) expression_error: Option<String>,
+    /// The report of an audience that had no room for the Destination, and until when it is shown.
+    full_audience: Option<(String, Millis)>,
     /// The stored `behind_since`, until the first unsent Observation shows whether that outage goes on.
     stored_outage: Option<Millis>,
     /// Its beginning if it does. A probe clears `behind_since` after a suspension, but proves no recovery.
@@ -163,12 +170,13 @@ impl SendingState {
             journal_id: cursor::stored_journal_id(source),
             spec_error: None,
             expression_error: None,
+            full_audience: None,
             ready,
         }
     }
 
     /// Returns the condition `Accepted`.
-    fn accepted(&self, spec: &DestinationSpec) -> ConditionState {
+    fn accepted(&self, spec: &DestinationSpec, now: Millis) -> ConditionState {
         if let Some(error) = &self.spec_error {
             return ConditionState::not_ok(DestinationReason::InvalidExpression, error);
         }
@@ -184,9 +192,19 @@ impl SendingState {
             let message = format!("the spec is applied, but {}", errors.join(". Also, "));
             return ConditionState::ok(DestinationReason::ExpressionErrors, message);
         }
+        if let Some((note, _)) = self.full_audience.as_ref().filter(|it| now < it.1) {
+            return ConditionState::ok(AUDIENCE_FULL, format!("the spec is applied, but {note}"));
+        }
         let pace = slower_pace(spec).map(|it| format!("; {it}"));
         let message = format!("the spec is applied{}", pace.unwrap_or_default());
         ConditionState::ok(DestinationReason::AsExpected, message)
+    }
+
+    /// A further full audience only prolongs the report, since each new text would be written at once.
+    pub(super) fn note_full_audience(&mut self, note: &str, now: Millis) {
+        let shown = self.full_audience.take().filter(|it| now < it.1);
+        let note = shown.map_or_else(|| note.to_owned(), |it| it.0);
+        self.full_audience = Some((note, now.plus(AUDIENCE_FULL_FOR)));
     }
 
     /// Notes an Observation that is to be sent. If the first has waited since the stored outage, that isn't over.
@@ -250,7 +268,7 @@ impl SendingState {
             resent_since: self.resent_since.clone(),
             owner: stored.and_then(|status| status.owner.clone()),
             conditions: standard_conditions(
-                &self.accepted(&destination.spec),
+                &self.accepted(&destination.spec, now),
                 &with_response_advice(self.ready.clone(), destination),
                 Rollout::Complete,
                 old,
@@ -480,6 +498,17 @@ mod tests {
             state.mark_behind(now);
             assert_eq!(state.behind_since, Some(expected));
         }
+    }
+
+    #[test]
+    fn a_full_audience_shows_until_ten_minutes_after_the_last() {
+        let minute = |count: i64| Millis(count * 60_000);
+        let mut state = SendingState::from_status(&destination());
+        state.note_full_audience("first", minute(0));
+        state.note_full_audience("second", minute(5));
+        let [during, after] = [14, 15].map(|it| state.accepted(&destination().spec, minute(it)));
+        assert!(during.reason == AUDIENCE_FULL && during.message.ends_with("first"));
+        assert_eq!(after.reason, DestinationReason::AsExpected);
     }
 
     #[test]

@@ -422,6 +422,9 @@ impl Condition {
             ("Accepted" | "Ready", true) if self.reason == "ExpressionErrors" => {
                 Some((Level::Warning, "has an expression that fails"))
             }
+            ("Accepted", true) if self.reason == "AudienceFull" => {
+                Some((Level::Warning, "may miss ends"))
+            }
             _ => None,
         }
     }
@@ -501,6 +504,7 @@ mod tests {
                 "Failure DestinationMissing",
             ),
             ("Ready=True Paced", "Warning Paced"),
+            ("Accepted=True AudienceFull", "Warning AudienceFull"),
             ("Ready=True EventsFailing", "Warning EventsFailing"),
             ("Silent=True EventOverdue", "Warning EventOverdue"),
             ("Accepted=True ExpressionErrors", "Warning ExpressionErrors"),

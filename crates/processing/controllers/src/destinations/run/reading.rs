@@ -135,7 +135,7 @@ impl DestinationLoop {
         let refusal = refusal.filter(|_| choice == Choice::Send);
         match refusal.unwrap_or(choice) {
             Choice::Send => {
-                if news.lacks_room_for(&self.member) {
+                if news.lacks_room_for(&self.member) && !self.destination.spec.sends_only_new() {
                     self.record_full_audience(&news.namespaced_name());
                 }
                 self.state.note_unsent(at);
