@@ -111,6 +111,39 @@ async fn a_rescan_that_changes_nothing_writes_nothing_although_the_core_restarts
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_workload_that_is_deleted_during_a_takeover_is_gone() {
+    let mut cluster = with_findings("48h", 3).await;
+    // The finding that has noted the workload may be among the fixed ones.
+    for first in [1, 2] {
+        cluster.report("web", &scan(first..3, "high,1,")).await;
+        sleep(SETTLED_AFTER).await;
+    }
+    cluster.delete("web").await;
+    cluster.take_over(false).await;
+    let gone = until_counts(&cluster, json!({ "Fixed": 2, "Gone": 1 }));
+    within(60_000, gone).await;
+    cluster.rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_mapping_replaces_no_unscanned_finding() {
+    let mut cluster = with_findings("4m", 2).await;
+    cluster.report("db", &scan([0], "low,1,")).await;
+    cluster.expire("web").await;
+    sleep(SETTLED_AFTER).await;
+    let details = json!({ "team": { "value": "shop" } });
+    let spec = json!({ "normalize": { "details": details } });
+    cluster.edit(spec).await;
+    sleep(DAY * 3).await;
+    assert_eq!(news(&cluster, 2), ["low"]);
+    assert_eq!(cluster.rig.metric(UNSCANNED).as_deref(), Some("2"));
+    cluster.report("web", &scan([0], "high,1,")).await;
+    sleep(SETTLED_AFTER).await;
+    assert_eq!(news(&cluster, 3), ["Replaced"]);
+    cluster.rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_lowered_severity_and_a_first_fix_are_news_and_a_later_fix_is_not() {
     let mut cluster = with_findings("48h", 1).await;
     let threshold = json!({ "name": "threshold", "keepIf": "event.severity != 'low'" });

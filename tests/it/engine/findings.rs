@@ -57,6 +57,23 @@ async fn watching(count: usize) -> (Rig, Handle) {
     (rig, engine)
 }
 
+/// Returns a rig as [`watching`] does, and its gateway. Reports are read only while that serves the Ingestor's spec.
+async fn editable(count: usize) -> (Rig, Handle, Arc<FakeFacts>) {
+    let (mut rig, engine) = watching(count).await;
+    assert!(engine.drain(Duration::from_secs(5)).await);
+    let gateway = Arc::new(FakeFacts::serving_all());
+    let source = Local::new(Arc::clone(&rig.journal) as _, Arc::clone(&gateway) as _);
+    let engine = rig.engine_on(Arc::new(source)).await;
+    (rig, engine, gateway)
+}
+
+async fn edit_and_serve(rig: &Rig, gateway: &FakeFacts, spec: &Value) {
+    let edited = rig.edit("github", spec).await;
+    rig.put_spec(&edited).await;
+    let facts = serving(edited.metadata.generation.unwrap());
+    gateway.set(&uid_of(&edited), Some(facts));
+}
+
 /// Returns the UIDs of all Observations. One that was deleted and created again has another.
 async fn uids(rig: &Rig) -> BTreeSet<String> {
     let all = rig.observations().await.into_iter();
@@ -263,7 +280,7 @@ async fn a_renewal_needs_no_room() {
 
 #[tokio::test(start_paused = true)]
 async fn the_guides_filter_accepts_a_finding_until_its_date() {
-    let (rig, _engine) = watching(2).await;
+    let (rig, _engine, gateway) = editable(2).await;
     let guide = include_str!("../../../docs/findings.md");
     let filter = guide
         .lines()
@@ -277,7 +294,7 @@ async fn the_guides_filter_accepts_a_finding_until_its_date() {
     let normalize = json!({ "details": { "id": { "expression": "item" } } });
     let spec =
         json!({ "normalize": normalize, "filters": [{ "name": "accepted", "keepIf": filter }] });
-    rig.put_spec(&rig.edit("github", &spec).await).await;
+    edit_and_serve(&rig, &gateway, &spec).await;
     sleep(Duration::from_secs(60)).await;
     assert_eq!(open(&rig).await, [0].into());
     sleep(DAY * 2).await;
@@ -287,22 +304,13 @@ async fn the_guides_filter_accepts_a_finding_until_its_date() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_fingerprint_does_not_wait_for_the_next_round() {
-    let (mut rig, engine) = watching(2).await;
-    assert!(engine.drain(Duration::from_secs(5)).await);
-    let gateway = Arc::new(FakeFacts::serving_all());
-    let source = Local::new(Arc::clone(&rig.journal) as _, Arc::clone(&gateway) as _);
-    let _engine = rig.engine_on(Arc::new(source)).await;
+    let (rig, _engine, gateway) = editable(2).await;
     for (fields, observations) in [
         (json!(["eventType"]), 2),
         (json!(["eventType", "severity"]), 4),
     ] {
         let spec = json!({ "dedup": { "fields": fields, "untilAbsentFor": "48h" } });
-        let edited = rig.edit("github", &spec).await;
-        rig.put_spec(&edited).await;
-        gateway.set(
-            &uid_of(&edited),
-            Some(serving(edited.metadata.generation.unwrap())),
-        );
+        edit_and_serve(&rig, &gateway, &spec).await;
         sleep(Duration::from_secs(40)).await;
         assert_eq!(uids(&rig).await.len(), observations);
         assert_eq!(open(&rig).await, [0, 1].into());

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use super::{
     findings::{DAY, report, scanner},
-    scanned::{SETTLED_AFTER, Scan, Scanned, States, entry},
+    scanned::{SETTLED_AFTER, Scan, Scanned, States, entry, scan},
     specs::expiring,
 };
 use crate::common::api::ApiExt as _;
@@ -26,6 +26,9 @@ const LATER: Duration = Duration::from_secs(8);
 /// The only finding that a webhook sends.
 const SENT: usize = 1_000;
 
+/// Each day's image of CI has a vulnerability of its own, with a number from here on. All have the one before.
+const FIRST_OF_CI: usize = 501;
+
 /// The scanner fails for all workloads on these days, which are more than `untilAbsentFor`.
 const BROKEN_DAYS: std::ops::Range<u64> = 15..19;
 
@@ -33,6 +36,27 @@ fn open(states: &States) -> States {
     let mut open = states.clone();
     open.retain(|_, state| state.starts_with(char::is_lowercase));
     open
+}
+
+/// Removes the findings of CI, and returns them by their numbers.
+fn take_ci(states: &mut States) -> BTreeMap<usize, String> {
+    let number = |key: &str| key.strip_prefix("ci/cve_").unwrap().parse().unwrap();
+    let ci = states.extract_if(.., |key, _| key.starts_with("ci/"));
+    ci.map(|(key, state)| (number(&key), state)).collect()
+}
+
+/// No report fixes a finding of CI, and no workload keeps it. So it lapses, some time after its last report.
+fn assert_ci(heard: &BTreeMap<usize, String>, day: u64) {
+    let today = FIRST_OF_CI + day as usize;
+    assert!(heard.keys().copied().eq(FIRST_OF_CI - 1..=today));
+    for (number, state) in heard {
+        let allowed: &[&str] = match today - number {
+            age if age == 0 || *number < FIRST_OF_CI => &["low"],
+            1..=3 => &["low", "Unreported"],
+            _ => &["Unreported"],
+        };
+        assert!(allowed.contains(&&**state), "day {day}: {heard:?}");
+    }
 }
 
 struct Month {
@@ -156,6 +180,9 @@ impl Month {
             self.cluster.delete(&preview).await;
             self.images.remove(&preview);
             self.end(&preview, |_| Some("Gone"));
+            if day % 8 == 2 {
+                self.cluster.take_over(false).await;
+            }
             sleep(SETTLED_AFTER).await;
         }
         if day % 5 == 3 {
@@ -184,7 +211,12 @@ impl Month {
     }
 
     async fn scan(&mut self, day: u64) {
-        for (workload, first, percent) in [("web", 0, 40), ("api", 3, 40), ("db", 20, 10)] {
+        for (workload, first, percent) in [
+            ("web", 0, 40),
+            ("api", 3, 40),
+            ("db", 20, 10),
+            ("cron", 30, 100),
+        ] {
             if day == 0 || self.random.chance(percent) {
                 self.roll_out(workload, first, day);
             }
@@ -192,6 +224,8 @@ impl Month {
         if day.is_multiple_of(4) {
             self.roll_out(&format!("preview{day}"), 100, day);
         }
+        let built = scan([FIRST_OF_CI - 1, FIRST_OF_CI + day as usize], "low,1,");
+        self.cluster.report("ci", &built).await;
         for workload in self.images.clone().keys() {
             self.cluster.expire(workload).await;
         }
@@ -250,9 +284,12 @@ impl Month {
 
     async fn assert_findings(&mut self, day: u64) {
         let (cluster, truth) = (&self.cluster, open(&self.truth));
-        assert_eq!(open(&cluster.stored().await), truth, "day {day}");
+        let (mut stored, mut heard) = (cluster.stored().await, cluster.heard("siem", "trivy"));
+        take_ci(&mut stored);
+        assert_ci(&take_ci(&mut heard), day);
+        assert_eq!(open(&stored), truth, "day {day}");
         // The messages also give the reason of each end.
-        assert_eq!(cluster.heard("siem", "trivy"), self.truth, "day {day}");
+        assert_eq!(heard, self.truth, "day {day}");
         assert_eq!(
             cluster.heard("siem", "alerts"),
             self.alert_truth,
@@ -305,7 +342,15 @@ async fn findings_and_changes_follow_the_present_for_a_month() {
     let told: BTreeSet<_> = messages.iter().map(|it| entry(it).unwrap().1).collect();
     assert_eq!(
         json!(told),
-        json!(["Accepted", "Fixed", "Gone", "high", "medium"])
+        json!([
+            "Accepted",
+            "Fixed",
+            "Gone",
+            "Unreported",
+            "high",
+            "low",
+            "medium"
+        ])
     );
     let is_bare_end = |it: &api::Observation| it.spec.details.is_empty();
     assert!(cluster.messages("team", "trivy").iter().any(is_bare_end));

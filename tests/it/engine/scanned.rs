@@ -125,7 +125,8 @@ pub(super) struct Scanned {
 }
 
 impl Scanned {
-    /// Starts an engine for the Ingestor `trivy` with this `untilAbsentFor`, and for the Destination `siem`.
+    /// Starts an engine for the Ingestor `trivy` with this `untilAbsentFor`, and for the Destination `siem`. The
+    /// reports of `ci` have no scope.
     pub(super) async fn new(period: &str) -> Self {
         let mut rig = Rig::new().await;
         let deployments = Arc::default();
@@ -144,7 +145,8 @@ impl Scanned {
                 "details": { "installed": part(1), "fixed": part(2), "container": { "value": "app" } },
             },
             "dedup": {
-                "fields": ["resource", "eventType"], "untilAbsentFor": period, "scope": "body.metadata.labels.of",
+                "fields": ["resource", "eventType"], "untilAbsentFor": period,
+                "scope": "body.metadata.labels.of == 'ci' ? '' : body.metadata.labels.of",
                 "updateOn": ["severity", "details.installed", "details.fixed"],
             },
         });

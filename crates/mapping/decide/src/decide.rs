@@ -180,7 +180,11 @@ impl CompiledSpec {
             }
             self.decide_items(inputs, record, &mut budget, notes)
         });
-        verdicts.unwrap_or_else(|letter| vec![Verdict::Dead(letter)])
+        let mut verdicts = verdicts.unwrap_or_else(|letter| vec![Verdict::Dead(letter)]);
+        if let Some(findings) = &self.findings {
+            findings.follow_first_items(&mut verdicts);
+        }
+        verdicts
     }
 
     const fn evaluation<'r>(

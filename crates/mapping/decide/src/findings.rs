@@ -1,6 +1,6 @@
 //! Gives findings (`dedup.untilAbsentFor`) their life cycle and their scope, and compares them by `dedup.updateOn`.
 
-use std::sync::Arc;
+use std::{collections::HashSet, sync::Arc};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value as Json;
@@ -19,11 +19,14 @@ use super::{
     field::Evaluation,
     names,
     normalize::{timestamp, whole_seconds},
-    pipeline::{CompileError, Item},
+    pipeline::{CompileError, Item, Verdict},
 };
 
 /// Length of a scope's hash. Of an Ingestor's 100,000 scopes, two collide with a chance of 2^-31.
 const SCOPE_HASH_BYTES: usize = 8;
+
+/// Length of the hash of a scope's expression. It only has to differ from those of the same Ingestor's earlier ones.
+const EXPRESSION_HASH_BYTES: usize = 4;
 
 /// What a report says about findings.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -42,7 +45,7 @@ pub struct Survey {
 pub(super) struct FindingRule {
     /// The path and the program of `dedup.scope`.
     scope: Option<(Arc<str>, Program)>,
-    mapping_hash: String,
+    mapping_mark: String,
     update_on: Option<Arc<UpdateOn>>,
 }
 
@@ -56,7 +59,7 @@ impl FindingRule {
         let fields = &spec.dedup.update_on;
         Some(Self {
             scope: scope.map(|program| (path.into(), program)),
-            mapping_hash: spec.mapping_hash(),
+            mapping_mark: mapping_mark(spec),
             update_on: (!fields.is_empty()).then(|| Arc::new(UpdateOn::new(fields, compiler))),
         })
     }
@@ -94,11 +97,43 @@ impl FindingRule {
         item.labels.insert(ALERT_ID_LABEL.to_owned(), id.clone());
         let opened_at = Time(whole_seconds(timestamp(accepted_at)));
         item.spec.lifecycle = Some(Lifecycle::open(id, opened_at));
-        let hashes = [(MAPPING, Some(&*self.mapping_hash)), (SCOPE, scope)].into_iter();
+        let hashes = [(MAPPING, Some(&*self.mapping_mark)), (SCOPE, scope)].into_iter();
         item.annotations
             .extend(hashes.filter_map(|(name, hash)| Some((name.to_owned(), hash?.to_owned()))));
         item.update_on.clone_from(&self.update_on);
     }
+
+    /// Lets a finding follow only its first item in a report. An image may have two versions of a package, which would
+    /// otherwise overwrite each other at each scan.
+    pub(super) fn follow_first_items(&self, verdicts: &mut [Verdict]) {
+        if self.update_on.is_none() {
+            return;
+        }
+        let mut names = HashSet::new();
+        for verdict in verdicts {
+            if let Verdict::Write(item) = verdict
+                && !names.insert(item.name.clone())
+            {
+                item.update_on = None;
+            }
+        }
+    }
+}
+
+/// Returns the value of the annotation `zen.io/mapping`.
+#[must_use]
+pub fn mapping_mark(spec: &DecisionSpec) -> String {
+    let expression = spec.dedup.scope.as_deref().unwrap_or_default();
+    let digest = names::digest(&[expression.as_bytes()]);
+    let of_expression = base::text::hex_of_first(EXPRESSION_HASH_BYTES, &digest);
+    format!("{}.{of_expression}", spec.mapping_hash())
+}
+
+/// Splits a [`mapping_mark`] into the hashes of the mapping and of its expression in `dedup.scope`. If two mappings
+/// share the second, the scopes of their findings can be compared.
+#[must_use]
+pub fn split_mark(mark: &str) -> (&str, &str) {
+    mark.split_once('.').unwrap_or((mark, ""))
 }
 
 /// Returns a finding's `lifecycle.id`: the hash in its name, which stays the same if it is deleted and returns.

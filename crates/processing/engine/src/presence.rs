@@ -6,8 +6,8 @@
 //!  workloads ──▶ answers ────────┘      └─────▶ board: the gauges, and the status
 //! ```
 //!
-//! An Ingestor's owner runs one task for it. The task compares whole sets and stores nothing, so the order of events
-//! doesn't matter. A takeover loses only which workloads were seen.
+//! An Ingestor's owner runs one task for it. The task compares whole sets, so the order of events doesn't matter. It
+//! notes on one finding of each workload that it has seen that, so a takeover loses nothing.
 
 mod board;
 mod counts;

@@ -2,7 +2,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::pipeline::{
-    Compiled, Verdict,
+    Compiled,
     tests::{record, spec},
 };
 
@@ -34,11 +34,22 @@ fn a_finding_is_open_and_names_the_scope_of_its_survey() {
     assert!(lifecycle.is_open() && lifecycle.changed_at.is_none());
     assert_eq!(item.name, format!("github-{}", lifecycle.id));
     assert_eq!(item.labels[ALERT_ID_LABEL], lifecycle.id);
-    assert_eq!(item.annotations[MAPPING], compiled.spec().mapping_hash());
+    let (mapping, _) = split_mark(&item.annotations[MAPPING]);
+    assert_eq!(mapping, compiled.spec().mapping_hash());
     assert_eq!(
         item.annotations.get(SCOPE),
         compiled.survey(report).scope.as_ref()
     );
+}
+
+#[test]
+fn a_finding_follows_only_its_first_item_in_a_report() {
+    let compiled = scanner(json!({ "updateOn": ["severity"] })).unwrap();
+    let report = record(r#"{ "found": [{ "id": "a" }, { "id": "b" }, { "id": "a" }] }"#);
+    let is_followed = |it: &Verdict| matches!(it, Verdict::Write(item) if item.update_on.is_some());
+    let verdicts = compiled.decide(&report).items;
+    let followed: Vec<_> = verdicts.iter().map(is_followed).collect();
+    assert_eq!(followed, [true, true, false]);
 }
 
 #[test]

@@ -710,7 +710,7 @@ fn decision_is_deterministic() {
     let hex = base::text::hex(&digest);
     assert_eq!(
         hex,
-        "c9e6eb9521bcd00b70bfd52526ce1fb5451c905cd5686e0e21e9918203eeb3d1"
+        "f4492fe6eb369ff9fa26c1c284a0acdb7d7ee6c507cf620e5af6f160c8cc2a67"
     );
 }
 

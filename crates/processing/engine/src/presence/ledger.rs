@@ -6,7 +6,7 @@
 //! |---|---|
 //! | A report has it, unfiltered. | `Open`, at once |
 //! | A filter drops it. | `Accepted` |
-//! | Another mapping has made it. | `Replaced` |
+//! | Another mapping has made it. A report has its scope, or that mapping had another `dedup.scope`. | `Replaced` |
 //! | Its workload or its container has vanished. | `Gone` |
 //! | A report has its scope. | `Fixed` |
 //! | Its workload exists. | It stays open, is renewed, and counts as unscanned. |
@@ -60,6 +60,8 @@ pub(super) enum View {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mapping {
     Present,
+    /// Another one with the same `dedup.scope`, so that the reports show whether the finding was examined since.
+    SameScope,
     Other,
     /// 0.7.0 recorded none.
     Unknown,
@@ -82,6 +84,8 @@ pub(super) struct StoredOpen<'a> {
     pub(super) mapping: Mapping,
     pub(super) scope: Option<&'a str>,
     pub(super) workload: Option<Workload>,
+    /// It notes that a core has seen its workload.
+    pub(super) notes_workload: bool,
     pub(super) container: Option<&'a str>,
     pub(super) window_end: Millis,
 }
@@ -105,6 +109,7 @@ struct Open {
     mapping: Mapping,
     scope: Option<Key>,
     workload: Option<Key>,
+    notes_workload: bool,
     container: Option<Key>,
     window_end: Millis,
 }
@@ -150,6 +155,10 @@ pub(super) struct Ledger {
     unwritten: HashSet<Key>,
     /// Findings that needed a correction at the last assessment, renewals last.
     due: VecDeque<Key>,
+    /// One finding of each workload that was seen, and has no note of that.
+    notes: Vec<Key>,
+    /// Until then, the watch may not show the last note.
+    notes_retry_at: Option<Millis>,
     open: OpenCounts,
 }
 
@@ -164,6 +173,8 @@ impl Ledger {
             doubts: HashMap::new(),
             unwritten: HashSet::new(),
             due: VecDeque::new(),
+            notes: Vec::new(),
+            notes_retry_at: None,
             open: OpenCounts::default(),
         }
     }
@@ -184,7 +195,8 @@ impl Ledger {
     /// Returns whether a correction is due, or has been written and may have to be repeated.
     pub(super) fn has_corrections(&self, now: Millis) -> bool {
         let awaits_retry = |it: &Doubt| it.write_at > it.due_at && it.write_at >= now;
-        !self.due.is_empty() || self.doubts.values().any(awaits_retry)
+        let has_notes = !self.notes.is_empty() || self.notes_retry_at >= Some(now);
+        has_notes || !self.due.is_empty() || self.doubts.values().any(awaits_retry)
     }
 
     pub(super) fn put_report(&mut self, uid: &str, survey: &Survey, now: Millis) {
@@ -232,7 +244,8 @@ impl Ledger {
                     severity: open.severity,
                     mapping: open.mapping,
                     scope: open.scope.map(Key::of),
-                    workload: workload.map(|it| self.workloads.hold(it)),
+                    workload: workload.map(|it| self.workloads.hold(it, open.notes_workload)),
+                    notes_workload: open.notes_workload,
                     container: open.container.map(Key::of),
                     window_end: open.window_end,
                 })
@@ -264,7 +277,7 @@ impl Ledger {
         if let Some(Stage::Open(open)) = finding.map(|it| it.stage) {
             self.open.remove(&open.counted_in, open.severity);
             if let Some(workload) = open.workload {
-                self.workloads.release(workload);
+                self.workloads.release(workload, open.notes_workload);
             }
         }
     }
@@ -342,13 +355,15 @@ impl Ledger {
         // 0.7.0 knew no `scope`, so only an Ingestor that has one is sure to have another mapping.
         let is_foreign =
             mapping == Mapping::Other || (mapping == Mapping::Unknown && self.view == View::Scoped);
+        let coverage = self.reports.coverage(scope);
+        let is_examined_anew = mapping == Mapping::SameScope && coverage == Coverage::Complete;
         // A mapping that fails on every report replaces nothing.
-        if is_foreign && self.reports.prove_mapping() {
+        if is_examined_anew || (is_foreign && self.reports.prove_mapping()) {
             return end(State::Replaced);
         }
         let look = |it| self.workloads.look((it, open.container), doubt.due_at, now);
         let sight = open.workload.map_or(Sight::NeverSeen, look);
-        match (sight, self.reports.coverage(scope), open.workload) {
+        match (sight, coverage, open.workload) {
             (Sight::Awaited, ..) => Verdict::Wait,
             (Sight::Gone, ..) => end(State::Gone),
             (_, Coverage::Complete, _) => end(State::Fixed),
@@ -395,6 +410,9 @@ impl Ledger {
             }
         }
         self.doubts = doubts;
+        if !self.has_corrections(now) {
+            self.notes = self.findings_to_note();
+        }
         let mut oldest: Vec<_> = since.into_iter().map(|(key, at)| (at, key)).collect();
         oldest.sort_unstable();
         let keys = oldest.iter().map(|(_, key)| *key);
@@ -407,10 +425,28 @@ impl Ledger {
         })
     }
 
+    fn findings_to_note(&self) -> Vec<Key> {
+        let mut unnoted = self.workloads.unnoted();
+        let count = unnoted.len();
+        let chosen = self.findings.iter().filter(|(_, it)| match &it.stage {
+            Stage::Open(open) => open.workload.is_some_and(|key| unnoted.remove(&key)),
+            Stage::Untold(_) | Stage::Ended => false,
+        });
+        chosen.take(count).map(|(key, _)| *key).collect()
+    }
+
+    fn next_note(&mut self, now: Millis) -> Option<(Box<str>, Correction)> {
+        let finding = self.findings.get(&self.notes.pop()?)?;
+        self.notes_retry_at = Some(now.plus(RETRY_AFTER));
+        Some((finding.name.clone(), Correction::NoteWorkload))
+    }
+
     /// Returns the next correction that the last assessment has found, and that the evidence still calls for.
     pub(super) fn next_correction(&mut self, now: Millis) -> Option<(Box<str>, Correction)> {
         loop {
-            let key = self.due.pop_front()?;
+            let Some(key) = self.due.pop_front() else {
+                return self.next_note(now);
+            };
             let Some(doubt) = self.doubts.get(&key).copied() else {
                 continue;
             };

@@ -51,7 +51,7 @@ struct Task<'a> {
     is_watched: bool,
     /// `dedup.untilAbsentFor`.
     period: Duration,
-    mapping_hash: &'a str,
+    mapping_mark: &'a str,
     /// The client for workloads, and the users as whom it reads them.
     reader: (&'a Client, &'a [String]),
     reads: FuturesUnordered<BoxFuture<'a, (Workload, Millis, Answer)>>,
@@ -89,7 +89,7 @@ pub(super) async fn run(
     let compiled = decider.ok().flatten().map(|it| it.compiled);
     let is_watched = ingestor.spec.source.informer.is_some();
     let spec = compiled.as_deref().map(Compiled::spec);
-    let mapping_hash = spec.map(api::DecisionSpec::mapping_hash);
+    let mapping_mark = spec.map(decide::findings::mapping_mark);
     let view = match spec.and_then(|it| it.dedup.scope.as_ref()) {
         _ if !is_watched => View::Webhook,
         Some(_) => View::Scoped,
@@ -108,7 +108,7 @@ pub(super) async fn run(
                 .zip(compiled.clone()),
             is_watched,
             period,
-            mapping_hash: mapping_hash.as_deref().unwrap_or_default(),
+            mapping_mark: mapping_mark.as_deref().unwrap_or_default(),
             reader: (&context.client, &users),
             reads: FuturesUnordered::new(),
             findings: FullWatch::new(watched::observations(context, &namespace)),
@@ -215,7 +215,7 @@ impl Task<'_> {
             let Ok(head) = serde_json::from_slice::<Head>(&object.body) else {
                 continue;
             };
-            match head.finding_of(self.uid, self.mapping_hash) {
+            match head.finding_of(self.uid, self.mapping_mark) {
                 Some(stored) if !object.gone => self.ledger.put_finding(head.name(), stored, now),
                 Some(_) | None => self.ledger.delete_finding(head.name(), now),
             }

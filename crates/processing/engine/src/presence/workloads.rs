@@ -1,10 +1,11 @@
 //! Decides when the workloads of open findings are read, and remembers the answers. It does no I/O.
 //!
 //! A workload is read once when it first appears, since a 404 counts only if it was seen before: the `ReplicaSet` of an
-//! Argo Rollout looks like that of a Deployment. It is read again while one of its findings lacks a report.
+//! Argo Rollout looks like that of a Deployment. One of its findings notes that for later tasks. It is read again
+//! while one of its findings lacks a report.
 
 use std::{
-    collections::{HashMap, VecDeque, hash_map},
+    collections::{HashMap, HashSet, VecDeque, hash_map},
     time::Duration,
 };
 
@@ -49,6 +50,8 @@ struct Entry {
     workload: Workload,
     open_findings: u32,
     was_seen: bool,
+    /// Number of open findings which note that it was seen.
+    notes: u32,
     /// The last answer, and when its request began.
     answer: Option<(Millis, Answer)>,
     /// Number of answers since one of its findings has lost its report.
@@ -70,7 +73,7 @@ impl Workloads {
     }
 
     /// Counts an open finding of the workload.
-    pub(super) fn hold(&mut self, workload: Workload) -> Key {
+    pub(super) fn hold(&mut self, workload: Workload, is_noted: bool) -> Key {
         let key = Key::of(&workload);
         let entry = self.entries.entry(key).or_insert_with(|| {
             self.queued.push_back(key);
@@ -78,22 +81,34 @@ impl Workloads {
                 workload,
                 open_findings: 0,
                 was_seen: false,
+                notes: 0,
                 answer: None,
                 answers: 0,
                 read: Read::Queued,
             }
         });
         entry.open_findings += 1;
+        entry.notes += u32::from(is_noted);
+        entry.was_seen |= is_noted;
         key
     }
 
-    pub(super) fn release(&mut self, key: Key) {
+    pub(super) fn release(&mut self, key: Key, is_noted: bool) {
         if let hash_map::Entry::Occupied(mut entry) = self.entries.entry(key) {
             entry.get_mut().open_findings -= 1;
+            entry.get_mut().notes -= u32::from(is_noted);
             if entry.get().open_findings == 0 {
                 entry.remove();
             }
         }
+    }
+
+    /// Returns those that exist, although none of their findings notes that.
+    pub(super) fn unnoted(&self) -> HashSet<Key> {
+        let exists = |it: &Entry| matches!(it.answer, Some((_, Answer::Exists(_))));
+        let entries = self.entries.iter();
+        let unnoted = entries.filter(|(_, it)| it.notes == 0 && exists(it));
+        unnoted.map(|(key, _)| *key).collect()
     }
 
     pub(super) fn name(&self, key: Key) -> Option<String> {

@@ -5,7 +5,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, Time};
+use k8s_openapi::{
+    apimachinery::pkg::apis::meta::v1::{MicroTime, Time},
+    jiff::Timestamp,
+};
 use kube::ResourceExt as _;
 
 use crate::queue::PendingItem;
@@ -18,7 +21,10 @@ use api::{
 };
 use base::Millis;
 use controllers::conditions::{parse_time, to_timestamp};
-use decide::findings::{Difference, id_of};
+use decide::findings::{Difference, id_of, split_mark};
+
+/// Annotation on one open finding of a workload: a core has seen that workload, so its absence is evidence.
+pub(crate) const WORKLOAD_SEEN: &str = "zen.io/workload-seen";
 
 /// Bounds the writes for a finding, however often it is reported.
 const MAX_RENEWALS_PER_PERIOD: u32 = 3;
@@ -37,6 +43,8 @@ pub(crate) enum Correction {
     /// Makes news of an untold end.
     Tell,
     Renew,
+    /// Keeps for later cores that its workload was seen.
+    NoteWorkload,
 }
 
 impl Correction {
@@ -50,12 +58,24 @@ impl Correction {
                 renew(finding, now, period);
             }
             Self::End(state, by) if is_open => end(finding, *state, by.as_deref(), now),
-            Self::EndUntold if is_open => end_untold(finding, State::Unreported, None, now),
+            Self::EndUntold if is_open => {
+                end_untold(finding, State::Unreported, None, now);
+                // In the second of other news it would pass for told, so it waits for the next try.
+                return !has_told_end(finding);
+            }
             Self::Tell if is_untold => tell(finding, now),
             Self::Renew if is_open => return renew(finding, now, period),
-            Self::Reopen | Self::End(..) | Self::EndUntold | Self::Tell | Self::Renew => {
-                return false;
+            Self::NoteWorkload if is_open => {
+                let annotations = finding.annotations_mut();
+                let earlier = annotations.insert(WORKLOAD_SEEN.to_owned(), "true".to_owned());
+                return earlier.is_none();
             }
+            Self::Reopen
+            | Self::End(..)
+            | Self::EndUntold
+            | Self::Tell
+            | Self::Renew
+            | Self::NoteWorkload => return false,
         }
         true
     }
@@ -101,7 +121,7 @@ fn tell(finding: &mut Observation, now: Millis) {
     let last = lifecycle.changed_at.as_ref();
     let earliest = last.map(|it| Millis(it.0.as_millisecond().saturating_add(1)));
     let at = earliest.map_or(now, |earliest| earliest.max(now));
-    lifecycle.changed_at = Some(MicroTime(to_timestamp(at)));
+    lifecycle.changed_at = Timestamp::from_millisecond(at.0).ok().map(MicroTime);
 }
 
 /// Ends an open finding, as news.
@@ -113,11 +133,12 @@ pub(crate) fn end(finding: &mut Observation, state: State, by: Option<&str>, now
 fn end_untold(finding: &mut Observation, state: State, by: Option<&str>, now: Millis) {
     let lifecycle = lifecycle(finding);
     state.as_str().clone_into(&mut lifecycle.state);
-    let whole_second = Millis(now.0 - now.0.rem_euclid(1_000));
-    lifecycle.ended_at = Some(Time(to_timestamp(whole_second)));
+    lifecycle.ended_at = Some(Time(to_timestamp(now)));
     lifecycle.by = by.map(str::to_owned);
     let labels = finding.labels_mut();
     labels.insert(ABSENT_LABEL.to_owned(), "true".to_owned());
+    // If it reopens, an Argo Rollout may have taken the place of its Deployment.
+    finding.annotations_mut().remove(WORKLOAD_SEEN);
 }
 
 fn reopen(finding: &mut Observation, now: Millis) {
@@ -170,7 +191,9 @@ pub(super) fn report(finding: &mut Observation, pending: &PendingItem, now: Mill
         return is_updated;
     }
     let (stored, reported) = (finding.annotations_mut(), &pending.item.annotations);
-    let has_new_mapping = stored.get(MAPPING) != reported.get(MAPPING);
+    let marks = [stored.get(MAPPING), reported.get(MAPPING)];
+    let [old_mapping, new_mapping] = marks.map(|mark| mark.map(|it| split_mark(it).0));
+    let has_new_mapping = old_mapping != new_mapping;
     for name in [MAPPING, SCOPE] {
         stored.remove(name);
         stored.extend(reported.get(name).map(|it| (name.to_owned(), it.clone())));

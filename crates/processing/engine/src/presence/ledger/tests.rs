@@ -18,6 +18,7 @@ fn open() -> StoredOpen<'static> {
         mapping: Mapping::Present,
         scope: Some("web"),
         workload: Workload::of(&serde_json::from_value(resource).unwrap()),
+        notes_workload: false,
         container: Some("app"),
         window_end: at(1_200),
     }
@@ -44,6 +45,8 @@ fn running(container: &str) -> Answer {
 
 struct World {
     ledger: Ledger,
+    /// The finding `a`, as it is or was last open.
+    finding: StoredOpen<'static>,
     /// What a read of the workload gives.
     workload: Answer,
     reads: Vec<i64>,
@@ -60,12 +63,13 @@ impl World {
     }
 
     /// The task has never seen a report with the finding `a`.
-    fn restarted(view: View, workload: Answer, finding: StoredOpen<'_>) -> Self {
+    fn restarted(view: View, workload: Answer, finding: StoredOpen<'static>) -> Self {
         let mut ledger = Ledger::new(view, PERIOD);
-        ledger.put_finding("a", Stored::Open(finding), at(0));
+        ledger.put_finding("a", Stored::Open(finding.clone()), at(0));
         ledger.put_report("other", &survey("db", ""), at(0));
         Self {
             ledger,
+            finding,
             workload,
             reads: Vec::new(),
             unscanned: None,
@@ -77,7 +81,7 @@ impl World {
         self.ledger.put_report(uid, &survey, at(second));
     }
 
-    /// Reads what is wanted, makes the corrections, and returns their names.
+    /// Reads what is wanted, makes the corrections, and returns their names, apart from notes.
     fn correct(&mut self, second: i64) -> String {
         let (ledger, now) = (&mut self.ledger, at(second));
         ledger.assess(now);
@@ -89,10 +93,6 @@ impl World {
         self.unscanned = ledger.assess(now);
         let mut made = String::new();
         while let Some((name, correction)) = ledger.next_correction(now) {
-            let renewed = StoredOpen {
-                window_end: now.plus(PERIOD),
-                ..open()
-            };
             let (stored, text) = match &correction {
                 Correction::End(state, by) => {
                     let by = by.as_ref().map(|it| format!(" by {it}"));
@@ -101,7 +101,15 @@ impl World {
                 }
                 Correction::EndUntold => (Stored::Untold(now), "Unreported".to_owned()),
                 Correction::Tell => (Stored::Ended, "Tell".to_owned()),
-                other => (Stored::Open(renewed), format!("{other:?}")),
+                Correction::NoteWorkload => {
+                    assert!(!self.finding.notes_workload);
+                    self.finding.notes_workload = true;
+                    (Stored::Open(self.finding.clone()), String::new())
+                }
+                other => {
+                    self.finding.window_end = now.plus(PERIOD);
+                    (Stored::Open(self.finding.clone()), format!("{other:?}"))
+                }
             };
             ledger.put_finding(&name, stored, now);
             made += &text;
@@ -168,6 +176,42 @@ fn another_mappings_finding_is_replaced_unless_a_report_had_it() {
         }
         assert_eq!(world.correct(10), expected, "{view:?} {mapping:?}");
     }
+}
+
+#[test]
+fn with_the_same_scope_another_mappings_finding_waits_for_its_scan() {
+    let mapping = Mapping::SameScope;
+    let finding = StoredOpen { mapping, ..open() };
+    let mut world = World::restarted(View::Scoped, running("app"), finding);
+    assert_eq!([10, 400].map(|it| world.correct(it)), ["", "Renew"]);
+    assert!(world.unscanned.is_some());
+    world.write("one", "web", "b", 500);
+    assert_eq!(world.correct(500), "Replaced");
+}
+
+#[test]
+fn the_next_task_knows_that_a_workload_was_seen() {
+    for (first_read, expected) in [(running("app"), "Gone"), (Answer::NotFound, "")] {
+        let finding = World::new(View::Scoped, first_read).finding;
+        let mut next = World::restarted(View::Scoped, Answer::NotFound, finding);
+        assert_eq!(next.correct(10), expected);
+    }
+}
+
+#[test]
+fn one_finding_notes_its_workload_and_a_failed_note_is_repeated() {
+    let mut world = World::restarted(View::Scoped, running("app"), open());
+    world.write("one", "web", "ab", 0);
+    let ledger = &mut world.ledger;
+    ledger.put_finding("b", Stored::Open(open()), at(0));
+    let workload = ledger.workloads.next_read().unwrap();
+    ledger.workloads.answered(&workload, at(0), running("app"));
+    let writes = [0, 10, 11].map(|second| {
+        ledger.assess(at(second));
+        assert!(ledger.has_corrections(at(second)));
+        std::iter::from_fn(|| ledger.next_correction(at(second))).count()
+    });
+    assert_eq!(writes, [1, 0, 1]);
 }
 
 #[test]

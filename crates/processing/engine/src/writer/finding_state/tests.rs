@@ -69,6 +69,28 @@ fn an_upgrade_is_no_news() {
 }
 
 #[test]
+fn a_mend_of_a_built_in_scope_is_worth_no_write() {
+    let mut finding = stored();
+    let writes = ["trivy.1", "trivy.2", "own.2"].map(|mark| {
+        let mut pending = reported("object/1", 2);
+        let annotations = &mut Arc::make_mut(&mut pending.item).annotations;
+        annotations.insert(MAPPING.to_owned(), mark.to_owned());
+        report(&mut finding, &pending, hour(2))
+    });
+    assert_eq!(writes, [true, false, true]);
+}
+
+#[test]
+fn a_seen_workload_is_noted_once_without_news_and_until_the_end() {
+    let mut finding = stored();
+    let note = |it: &mut Observation| Correction::NoteWorkload.apply(it, PERIOD, hour(2));
+    assert_eq!([note(&mut finding), note(&mut finding)], [true, false]);
+    assert_eq!(told(&finding), ("Open", None));
+    end(&mut finding, State::Gone, None, hour(3));
+    assert!(!note(&mut finding) && !finding.annotations().contains_key(WORKLOAD_SEEN));
+}
+
+#[test]
 fn a_reopening_is_news_if_the_end_was() {
     use Correction::*;
     let mut finding = stored();
@@ -114,6 +136,16 @@ fn news_has_a_later_time_although_the_clock_went_back() {
     end(&mut finding, State::Fixed, None, hour(5));
     reopen(&mut finding, hour(4));
     assert_eq!(time_in(&finding, REOPENED_AT), Some(Millis(hour(5).0 + 1)));
+}
+
+#[test]
+fn an_untold_end_waits_for_a_later_second_than_the_last_news() {
+    let writes = [900, 1_000].map(|later| {
+        let mut finding = stored();
+        tell(&mut finding, hour(2));
+        Correction::EndUntold.apply(&mut finding, PERIOD, Millis(hour(2).0 + later))
+    });
+    assert_eq!(writes, [false, true]);
 }
 
 #[test]
