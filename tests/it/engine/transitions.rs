@@ -51,6 +51,8 @@ impl Alerts {
     async fn changes(&self) -> Vec<bool> {
         self.bench.finished_in(0).await;
         self.bench.finished_in(1).await;
+        // A fault that no write has met would break this list.
+        self.bench.faults().clear();
         let mut all = self.bench.observations().await;
         all.sort_by_key(|made| made.annotations()["zen.io/received-at"].clone());
         for (place, made) in (1..).zip(&all) {

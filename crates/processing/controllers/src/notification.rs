@@ -153,7 +153,14 @@ async fn store(context: &Context, mut new: Observation) -> Result<(), Failure> {
             series.map(|(after, _)| after)
         }
         // An earlier attempt may have ended before it marked the predecessor.
-        Err(failure) if failure.cause.code() == Some(409) => series.map(|(_, before)| before),
+        Err(failure) if failure.cause.code() == Some(409) => {
+            match (series, new.labels().get(ALERT_ID_LABEL)) {
+                (Some((_, before)), Some(id)) if before.may_lack_its_end(new.spec.ended) => {
+                    Some(observations.series(&namespace, id, None).await?)
+                }
+                (series, _) => series.map(|(_, before)| before),
+            }
+        }
         Err(failure) => return Err(failure),
     };
     match series {

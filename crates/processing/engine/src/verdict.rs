@@ -84,6 +84,8 @@ fn verdict_for_status(
             Verdict::BeginAnew
         }
         (404, _) => Verdict::HoldIngestor(HoldReason::KindMissing),
+        // No event is at fault: the CRD is outdated, and lacks the selectable state.
+        (400, _) if verb == Verb::List => Verdict::HoldIngestor(HoldReason::Policy),
         (400 | 413 | 422, _) => Verdict::AskPlain,
         (401, _) => Verdict::HoldIngestor(HoldReason::Unauthenticated),
         (403, _) if message.contains("exceeded quota") => Verdict::HoldIngestor(HoldReason::Quota),

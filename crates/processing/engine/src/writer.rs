@@ -25,6 +25,7 @@ use ops::{
 };
 use resources::observations::{Observations, Stored};
 
+pub(crate) use self::alerts::is_refused_update;
 use super::{
     metrics::Metrics,
     queue::{Batch, ItemOutcome, PendingItem},

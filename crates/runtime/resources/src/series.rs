@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use crate::observations::{Aging, Observations, time};
 use api::{
     Observation,
-    annotations::{ALERT_ID_LABEL, AUDIENCE, RECEIVED_AT, RECORD},
+    annotations::{ALERT_ID_LABEL, ALERT_LABEL, AUDIENCE, RECEIVED_AT, RECORD},
     observation::{Lifecycle, State},
 };
 use base::Millis;
@@ -124,6 +124,13 @@ impl Series {
         last.map(|it| it.name.as_str())
     }
 
+    /// Returns whether a series that was read for an Observation with this `ended` has to be read in full, once that
+    /// Observation turns out to exist: the list for an end leaves out all ends, and so that very one.
+    #[must_use]
+    pub fn may_lack_its_end(&self, ended: Option<bool>) -> bool {
+        ended == Some(true) && self.open_name().is_some()
+    }
+
     /// Returns whether an end has something to end. A late one from another gateway must not end a newer beginning.
     /// One that is stored already counts too, since the answer to its write may have been lost.
     #[must_use]
@@ -220,8 +227,25 @@ impl Observations {
         } else {
             NOT_REPLACED
         };
+        self.read_series(namespace, (ALERT_ID_LABEL, id), fields)
+            .await
+    }
+
+    /// Reads the part of a series that was written with `dedup.requireBeginning`. Every release has given those their
+    /// own label, while `zen.io/alert-id` is missing in older ones that may still be firing.
+    pub async fn required_series(&self, namespace: &str, id: &str) -> Result<Series, Failure> {
+        self.read_series(namespace, (ALERT_LABEL, id), NOT_REPLACED)
+            .await
+    }
+
+    async fn read_series(
+        &self,
+        namespace: &str,
+        (label, id): (&str, &str),
+        fields: &str,
+    ) -> Result<Series, Failure> {
         let mut series = Series::new(id.to_owned());
-        let labels = format!("{ALERT_ID_LABEL}={id}");
+        let labels = format!("{label}={id}");
         self.visit(namespace, &labels, fields, |it| series.add(it))
             .await?;
         Ok(series)

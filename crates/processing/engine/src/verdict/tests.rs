@@ -27,7 +27,7 @@ fn broken(cause: Cause) -> Failure {
 #[test]
 fn every_status_has_its_verdict() {
     use HoldReason::*;
-    use Verb::{Create, Get, Update};
+    use Verb::{Create, Get, List, Update};
     use Verdict::*;
     // For these, neither the verb nor the answer's texts matter.
     for (code, expected) in [
@@ -67,6 +67,7 @@ fn every_status_has_its_verdict() {
         (Update, 404, "NotFound", "observations", BeginAnew),
         (Create, 404, "NotFound", "", HoldIngestor(KindMissing)),
         (Get, 404, "", "", HoldIngestor(KindMissing)),
+        (List, 400, "BadRequest", "", HoldIngestor(Policy)),
     ] {
         let failure = answer(verb, code, reason, resource, "no");
         assert_eq!(verdict(&failure), expected, "{failure}");

@@ -51,14 +51,22 @@ impl Writer {
     ) -> Result<Stored, Failure> {
         let namespace = &*pending.home.namespace;
         let _turn = self.turns.take(id).await;
-        let listing = self.observations.series(namespace, id, new.spec.ended);
+        let ended = new.spec.ended;
+        let listing = self.observations.series(namespace, id, ended);
         let before = self.call(Verb::List, listing).await?;
         let after = before.admit(&mut new);
         let created = self.store(pending, new).await;
         let series = match &created {
             Ok(_) => after,
             // An earlier attempt may have ended before it marked the predecessor.
-            Err(failure) if verdict(failure) == Verdict::Look => before,
+            Err(failure) if verdict(failure) == Verdict::Look => {
+                if before.may_lack_its_end(ended) {
+                    let listing = self.observations.series(namespace, id, None);
+                    self.call(Verb::List, listing).await?
+                } else {
+                    before
+                }
+            }
             Err(_) => return created,
         };
         match self.write_corrections(namespace, &series).await {
@@ -90,11 +98,15 @@ impl Writer {
     }
 }
 
+/// Returns whether an update has failed for a reason that doesn't pass by itself, such as a policy.
+pub(crate) fn is_refused_update(failure: &Failure) -> bool {
+    failure.verb == Verb::Update && matches!(failure.cause.code(), Some(400 | 403 | 413 | 422))
+}
+
 /// Logs a refused correction, and returns true for it. A policy that forbids updates must neither hold up alerts, nor
 /// make a dead letter of one that is stored.
 pub(super) fn leave_to_sweep(failure: &Failure) -> bool {
-    let is_refused =
-        failure.verb == Verb::Update && matches!(failure.cause.code(), Some(400 | 403 | 413 | 422));
+    let is_refused = is_refused_update(failure);
     if is_refused {
         warn!(%failure, "an alert's earlier Observation stays open; each sweep tries again");
     }

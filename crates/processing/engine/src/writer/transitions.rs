@@ -27,10 +27,10 @@ impl Writer {
         &self,
         event: &PendingItem,
     ) -> Result<Vec<ItemOutcome>, Failure> {
-        if let Some(id) = event.alert_id()
+        if let Some(id) = event.item.alert()
             && event.item.spec.ended == Some(true)
         {
-            let listing = self.observations.series(&event.home.namespace, id, None);
+            let listing = self.observations.required_series(&event.home.namespace, id);
             let series = self.call(Verb::List, listing).await?;
             if !series.needs(&object::observation(event, event.item.spec.clone())) {
                 return Ok(vec![ItemOutcome::Deduplicated]);
