@@ -138,8 +138,52 @@ async fn a_refused_update_holds_no_alert_up_and_the_sweep_makes_it_good() {
         assert_eq!(rig.finished(&uid).await.dead_lettered, 0);
     }
     assert_eq!(states(&rig).await, ["Open", "Resolved"]);
+    let advice = "out of date until cores may update Observations";
+    rig.until_degraded("github", "WritesHeld", advice).await;
     rig.faults().clear();
     until_states(&rig, &["Resolved", "Resolved"]).await;
+    rig.until_degraded("github", "AsExpected", "").await;
+    rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_end_whose_answer_was_lost_resolves_without_the_sweep() {
+    let (mut rig, uid, spec) = Rig::with_ingestor(alerts()).await;
+    let _engine = rig.engine().await;
+    rig.append(&uid, spec, "e1", &alert("a", false)).await;
+    rig.finished(&uid).await;
+    let faults = rig.faults();
+    faults.plan(0, observations(Verb::Create), Fault::AnswerLost);
+    rig.append(&uid, spec, "e2", &alert("a", true)).await;
+    assert_eq!(rig.finished(&uid).await.observed, 2);
+    assert_eq!(states(&rig).await, ["Resolved", "Resolved"]);
+    rig.close().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_end_finds_the_beginning_that_an_earlier_release_has_stored() {
+    let required = json!({ "dedup": { "requireBeginning": true } });
+    let (mut rig, uid, spec) = Rig::with_ingestor(with(alerts(), &required)).await;
+    let _engine = rig.engine().await;
+    for id in ["0.6.0", "0.7.0"] {
+        rig.append(&uid, spec, id, &alert(id, false)).await;
+    }
+    rig.finished(&uid).await;
+    for object in rig.observations().await {
+        let mut patch = json!({ "spec": { "lifecycle": null } });
+        if object.spec.details["fingerprint"] == "0.6.0" {
+            patch["metadata"] = json!({ "labels": { "zen.io/alert-id": null } });
+        }
+        let api = rig.api::<Observation>();
+        api.merge_patch(&object.name_any(), patch).await;
+    }
+    for id in ["0.6.0", "0.7.0", "unbegun"] {
+        let event = format!("end-{id}");
+        rig.append(&uid, spec, &event, &alert(id, true)).await;
+    }
+    let tally = rig.finished(&uid).await;
+    assert_eq!((tally.observed, tally.deduplicated), (4, 1));
+    assert_eq!(states(&rig).await, ["Resolved"; 3]);
     rig.close().await;
 }
 

@@ -368,6 +368,7 @@ impl StatusReporter {
         let notification = self.waiting_notification(uid, now);
         let held = backoff_message.or_else(|| notification.map(|it| it.message.clone()));
         let held = held.or_else(|| self.shared.presence.problem(uid));
+        let held = held.or_else(|| self.shared.refused_states.problem(uid));
         let source = self.shared.sources.state(uid);
         let recent = state.as_ref().map(|state| {
             RecentErrors::from_write_state(

@@ -19,11 +19,12 @@
 //! A sweep also adds up the sizes of the Observations that stay, for their limit. That may ask for a sweep out of turn.
 
 pub mod due;
+mod refused;
 mod shared_census;
 mod states;
 mod tally;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
@@ -37,11 +38,11 @@ use ops::kube::failure::{Cause, Failure, Verb};
 use pacing::{limiter::Limiter, storage::Census};
 use resources::observations::Aging;
 
-pub(crate) use self::shared_census::SharedCensus;
 use self::{
     due::{Due, due},
     tally::{OpenCounts, UnsettledSeries},
 };
+pub(crate) use self::{refused::RefusedStates, shared_census::SharedCensus};
 
 /// Maximum number of Observations in one page of a list. A page of small ones has about 1 MiB. For each page, the
 /// API server also copies a pointer to every Observation that follows.
@@ -78,6 +79,7 @@ pub struct Sweeper {
     limiter: Arc<Limiter>,
     shared_census: Option<SharedCensus>,
     context: Arc<Context>,
+    refused_states: Arc<RefusedStates>,
 }
 
 /// The pause after a sweep is this many times as long as the sweep, so that sweeping takes a twentieth of the time.
@@ -179,6 +181,8 @@ pub struct Swept {
     pub failed: u64,
     /// Why the first of them failed.
     pub first: Option<Failure>,
+    /// The first refused update of each Ingestor's Observations.
+    refusals: BTreeMap<IngestorUid, String>,
 }
 
 impl Swept {
@@ -212,6 +216,7 @@ impl Sweeper {
         context: Arc<Context>,
         metrics: Metrics,
         limiter: Arc<Limiter>,
+        refused_states: Arc<RefusedStates>,
     ) -> Self {
         Self {
             writer,
@@ -221,6 +226,7 @@ impl Sweeper {
             limiter,
             shared_census: None,
             context,
+            refused_states,
         }
     }
 
@@ -289,6 +295,8 @@ impl Sweeper {
         }
         open.publish(&self.metrics.open);
         self.settle(unsettled, &mut swept).await?;
+        let refusals = std::mem::take(&mut swept.refusals);
+        self.refused_states.replace(refusals);
         Ok(swept)
     }
 

@@ -21,6 +21,7 @@ use super::{
     owned::OwnedBuckets,
     presence::Board,
     redelivery::FinishedRequests,
+    retention::RefusedStates,
     slots::RunningQueues,
     specs::Specs,
     standby::Standby,
@@ -62,6 +63,7 @@ pub(super) struct Shared {
     pub(super) write_states: WriteStates,
     pub(super) sources: Arc<Sources>,
     pub(super) presence: Board,
+    pub(super) refused_states: Arc<RefusedStates>,
     /// Region of this core, which tells its incidents from those of other regions.
     pub(super) region: Mutex<String>,
     pub(super) metrics: Metrics,
@@ -119,6 +121,7 @@ impl Shared {
             write_states: WriteStates::default(),
             sources: Arc::new(Sources::new(registry, Arc::clone(clock))?),
             presence: Board::register(registry)?,
+            refused_states: Arc::default(),
             region: Mutex::new(config::Fleet::default().region),
             metrics,
             clock: Arc::clone(clock),

@@ -206,6 +206,7 @@ impl Handle {
             context,
             self.shared.metrics.clone(),
             Arc::clone(&self.shared.limiter),
+            Arc::clone(&self.shared.refused_states),
         );
         let sweeps = retention::run(
             sweeper.sharing(shared_census),

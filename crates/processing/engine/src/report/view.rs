@@ -105,6 +105,7 @@ impl ChangeTracker {
         }
         changed.extend(shared.sources.take_changed());
         changed.extend(shared.presence.take_changed());
+        changed.extend(shared.refused_states.take_changed());
         let active = shared.running_queues.uids();
         changed.extend(std::mem::replace(&mut self.active_uids, active));
         changed.extend(self.active_uids.iter().cloned());

@@ -7,7 +7,10 @@ use futures::future::join_all;
 use kube::ResourceExt as _;
 
 use super::{Sweeper, Swept, affects_all_writes, due::lapse, sharding_uid, tally::UnsettledSeries};
-use crate::{status::has_alarm, writer::finding_state};
+use crate::{
+    status::has_alarm,
+    writer::{finding_state, is_refused_update},
+};
 use api::{
     Ingestor, Observation, ZenAgentRemediation,
     annotations::{ALERT_ID_LABEL, INGESTOR_UID, SUBJECT},
@@ -66,17 +69,34 @@ impl Sweeper {
     ) -> Result<(), Failure> {
         for objects in objects.chunks_mut(MAX_WRITES) {
             let mut writes = Vec::new();
-            for object in objects {
+            for object in &mut *objects {
                 writes.push(self.write_state(object, now));
             }
-            for written in join_all(writes).await {
-                match written {
-                    Err(failure) if affects_all_writes(&failure) => return Err(failure),
-                    Err(failure) => swept.note(failure),
-                    Ok(()) => {}
+            let results = join_all(writes).await;
+            for (written, object) in results.into_iter().zip(objects) {
+                if let Err(failure) = written {
+                    self.note_unwritten(sharding_uid(object), failure, swept)?;
                 }
             }
         }
+        Ok(())
+    }
+
+    /// Notes that a state couldn't be written. Returns the failure if it ends the sweep.
+    fn note_unwritten(
+        &self,
+        owner: IngestorUid,
+        failure: Failure,
+        swept: &mut Swept,
+    ) -> Result<(), Failure> {
+        if affects_all_writes(&failure) {
+            return Err(failure);
+        }
+        if is_refused_update(&failure) && self.context.ingestors.get(&owner).is_some() {
+            let first = swept.refusals.entry(owner);
+            first.or_insert_with(|| failure.to_string());
+        }
+        swept.note(failure);
         Ok(())
     }
 
@@ -186,12 +206,10 @@ impl Sweeper {
         unsettled: UnsettledSeries,
         swept: &mut Swept,
     ) -> Result<(), Failure> {
-        for (namespace, id) in unsettled.into_found() {
+        for ((namespace, id), owner) in unsettled.into_found() {
             let _permit = Arc::clone(&self.limiter).acquire().await;
-            match self.writer.settle(&namespace, &id).await {
-                Err(failure) if affects_all_writes(&failure) => return Err(failure),
-                Err(failure) => swept.note(failure),
-                Ok(()) => {}
+            if let Err(failure) = self.writer.settle(&namespace, &id).await {
+                self.note_unwritten(owner, failure, swept)?;
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, HashMap},
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
 };
 
@@ -10,7 +10,7 @@ use prometheus::{IntGaugeVec, core::Collector as _};
 
 use crate::metrics::set_gauge;
 use api::{
-    annotations::{ALERT_ID_LABEL, INGESTOR_UID},
+    annotations::{ALERT_ID_LABEL, INGESTOR_UID, SUBJECT},
     observation::Severity,
 };
 use base::IngestorUid;
@@ -84,7 +84,7 @@ impl OpenCounts {
 pub(super) struct UnsettledSeries {
     /// By the hash of namespace and id: the last accepted Observation, and the first open one.
     ranks: HashMap<u64, (Rank, Option<Rank>)>,
-    found: BTreeSet<(String, String)>,
+    found: BTreeMap<(String, String), IngestorUid>,
 }
 
 impl UnsettledSeries {
@@ -94,8 +94,14 @@ impl UnsettledSeries {
         };
         let has_state = object.spec.lifecycle.is_some();
         let is_member = !object.is_finding() && (has_state || object.spec.ended.is_some());
-        let owner = object.annotation(INGESTOR_UID).unwrap_or(id);
-        if !is_member || self.found.len() >= MAX_UNSETTLED || !is_ours(&IngestorUid(owner.into())) {
+        if !is_member || self.found.len() >= MAX_UNSETTLED {
+            return;
+        }
+        // An alarm is corrected by the core that raises it, and writes its Ingestor's status.
+        let subject = || Some(object.annotation(SUBJECT)?.split_once('/')?.1);
+        let owner = object.annotation(INGESTOR_UID).or_else(subject);
+        let owner = IngestorUid(owner.unwrap_or(id).into());
+        if !is_ours(&owner) {
             return;
         }
         let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
@@ -108,12 +114,13 @@ impl UnsettledSeries {
             first_open.get_or_insert(rank);
         }
         if !has_state || has_two_open || first_open.is_some_and(|open| open < *last) {
-            self.found.insert((namespace.to_owned(), id.to_owned()));
+            self.found
+                .insert((namespace.to_owned(), id.to_owned()), owner);
         }
     }
 
-    /// Returns the namespace and the id of each.
-    pub(super) fn into_found(self) -> BTreeSet<(String, String)> {
+    /// Returns the namespace and the id of each, with the UID that determines its bucket.
+    pub(super) fn into_found(self) -> BTreeMap<(String, String), IngestorUid> {
         self.found
     }
 }
