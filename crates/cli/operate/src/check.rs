@@ -132,7 +132,7 @@ pub async fn run(
     let deadline = SystemClock.instant() + args.timeout;
     let mut team_check = team::TeamCheck::new(&args.cluster, environment);
     let status = crate::terminal::StatusLine::new();
-    let (mut findings, notes) = loop {
+    let (mut findings, mut notes) = loop {
         // Standard error is buffered, so that only the last round's notes are printed. Both handles of standard output,
         // `out` and `told`, are discarded.
         let mut notes = Vec::new();
@@ -156,7 +156,10 @@ pub async fn run(
         let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
         let fleet = FleetClient::connect(&args.cluster, namespace, name, environment)?;
         let team = team::namespace(&fleet, namespace, environment).await;
-        findings.extend(Box::pin(open::check(&fleet.client, team)).await);
+        match Box::pin(open::check(&fleet.client, team)).await {
+            Ok(count) => findings.extend(count),
+            Err(note) => notes.extend(format!("note: {note}\n").bytes()),
+        }
     }
     if args.forward || command::variable(environment, "ZEN_FABRIC_FORWARD") == Some("true") {
         let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());

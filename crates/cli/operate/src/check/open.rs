@@ -17,25 +17,29 @@ const PAGE_SIZE: u32 = 500;
 const MAX_COUNTED: usize = 10_000;
 
 /// Counts in one namespace, or with `None` in all. Returns nothing if none is open, or the user may not list them.
-pub(super) async fn check(client: &Client, namespace: Option<&str>) -> Option<Finding> {
+///
+/// # Errors
+/// A note that says why they can't be counted. That is no fault of the fleet either.
+pub(super) async fn check(
+    client: &Client,
+    namespace: Option<&str>,
+) -> Result<Option<Finding>, String> {
     let text = match count(client, namespace).await {
-        Ok(counts) if counts.is_empty() => return None,
-        Err(failure) if failure.cause.code() == Some(403) => return None,
-        Err(failure) => {
-            let text = format!("open Observations can't be counted: {failure}");
-            let is_outdated = failure.cause.code() == Some(400);
-            return Some(Finding::failed(if is_outdated {
-                format!("{text}. Apply the CRDs of this release")
-            } else {
-                text
-            }));
-        }
+        Ok(counts) if counts.is_empty() => return Ok(None),
         Ok(counts) => describe(&counts),
+        Err(failure) => {
+            let note = format!("open Observations can't be counted: {failure}");
+            return match failure.cause.code() {
+                Some(403) => Ok(None),
+                Some(400) => Err(format!("{note}. Apply the CRDs of this release")),
+                _ => Err(note),
+            };
+        }
     };
     let scope = namespace.map_or_else(|| "-A".to_owned(), |name| format!("-n {name}"));
-    Some(Finding::passed(format!(
+    Ok(Some(Finding::passed(format!(
         "open Observations: {text}; kubectl get observations {scope} --field-selector {OPEN_SELECTOR} lists them"
-    )))
+    ))))
 }
 
 async fn count(
@@ -81,8 +85,10 @@ mod tests {
         let list = json!({ "items": Vec::from_iter(items), "metadata": { "continue": next } });
         let fleet =
             FleetClient::simulated(move |_, _| std::future::ready(Ok((code, list.to_string()))));
-        let finding = check(&fleet.client, Some("shop")).await?;
-        Some((finding.ok, finding.text))
+        match check(&fleet.client, Some("shop")).await {
+            Ok(finding) => finding.map(|it| (it.ok, it.text)),
+            Err(note) => Some((true, format!("note: {note}"))),
+        }
     }
 
     #[tokio::test]
@@ -93,7 +99,10 @@ mod tests {
         assert!(ok && many.contains(": more than 10000; "), "{many}");
         assert_eq!(text(200, &[], "").await, None);
         assert_eq!(text(403, &[], "").await, None);
-        let (ok, outdated) = text(400, &[], "").await.unwrap();
-        assert!(!ok && outdated.contains("Apply the CRDs"), "{outdated}");
+        for (code, is_outdated) in [(400, true), (504, false)] {
+            let (_, note) = text(code, &[], "").await.unwrap();
+            assert!(note.starts_with("note: "), "{note}");
+            assert_eq!(note.contains("Apply the CRDs"), is_outdated, "{note}");
+        }
     }
 }
