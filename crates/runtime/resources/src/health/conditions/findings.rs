@@ -11,7 +11,7 @@ pub(super) fn judge(spec: &Spec, status: &Status) -> Option<(&'static str, &'sta
                 "can't read the workloads of its findings",
                 "WorkloadUnreadable",
                 format!(
-                    "{count} open findings have no report, and end as Unreported unless their workloads can be read. Grant `get` as `zen-fabric init NAME --rbac` prints it: {why}"
+                    "{count} open findings have no report, and end as Unreported unless their workloads can be read. Grant `get` as `zen-fabric init NAME --rbac` prints it, or set `workloads: true` in the chart's `sources`: {why}"
                 ),
             ),
             None => (
