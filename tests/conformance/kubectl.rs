@@ -165,9 +165,9 @@ async fn compare(scenario: impl AsyncFn(&mut Kubectl)) {
     scenario(&mut real).await;
     scenario(&mut embedded).await;
     if minor_version().await < 35 {
-        // The refusal by a CEL rule has the type there, in place of the value.
+        // The refusal by a CEL rule has the type there, which later versions leave out for an object.
         for (_, output) in &mut real.transcript {
-            *output = output.replace(r#""string": is immutable"#, r#""low": is immutable"#);
+            *output = output.replace(r#""object": is immutable"#, "is immutable");
         }
     }
     assert_eq!(real.transcript.len(), embedded.transcript.len());

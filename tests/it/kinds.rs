@@ -213,6 +213,9 @@ fn good_object(schema: &Value) -> BoxedStrategy<Value> {
                 Some(field.prop_map(Some).boxed())
             } else if alternatives.contains(name) || choice.is_some_and(|it| it == "value") {
                 None
+            } else if matches!(name.as_str(), "mapping" | "scope" | "updateOn") {
+                // These need so many other fields that most specs with them are refused.
+                Some(prop::option::weighted(0.05, field).boxed())
             } else {
                 Some(prop::option::of(field).boxed())
             }

@@ -213,6 +213,12 @@ creates:
     says: exactly one receiver
   - name: Slack with a choice of Observations
     set: { spec: { kafka: null, slack: { secretRef: { name: key } }, when: "true", allNamespaces: true, minSeverity: high } }
+  - name: Slack with only new Observations
+    set: { spec: { kafka: null, slack: { secretRef: { name: key } }, onlyNew: true } }
+  - name: Kafka with only new Observations
+    set: { spec: { onlyNew: true } }
+    refused: spec
+    says: onlyNew chooses Observations
   - name: HTTP for all namespaces
     set: { spec: { kafka: null, http: { url: "https://example.com/hook" }, allNamespaces: true } }
     refused: spec

@@ -35,9 +35,11 @@ creates:
   - name: an end needs its time
     set: { spec: { lifecycle: { id: a, state: Fixed, openedAt: "2026-11-23T10:00:00Z" } } }
     refused: spec.lifecycle.endedAt
+    says: exactly if the state isn't Open
   - name: what is open has no end
     set: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z", endedAt: "2026-11-24T10:00:00Z", changedAt: "2026-11-24T10:00:00.123000Z", by: ada } } }
     refused: spec.lifecycle.endedAt
+    says: exactly if the state isn't Open
   - name: severity is required
     set: { spec: { severity: null } }
     refused: spec.severity
@@ -149,22 +151,28 @@ updates:
     to: { spec: { severity: low, details: { a: 2 }, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
   - name: an alert's severity never changes
     from: { spec: { ended: false, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
-    to: { spec: { severity: low } }
+    to: { spec: { ended: false, severity: low, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
     refused: spec.severity
+    says: is immutable
   - name: an alert's details never change
     from: { spec: { ended: false, details: { a: 1 }, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
-    to: { spec: { details: { a: 2 } } }
+    to: { spec: { ended: false, details: { a: 2 }, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
     refused: spec.details
+    says: is immutable
   - name: what is open ends
     from: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
     to: { spec: { lifecycle: { id: a, state: Fixed, openedAt: "2026-11-23T10:00:00Z", endedAt: "2026-11-24T10:00:00Z", changedAt: "2026-11-24T10:00:00.123000Z", by: ada } } }
   - name: lifecycle may go
     from: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
     to: { spec: { lifecycle: null } }
+  - name: lifecycle may go from an aggregated alert with details
+    from: { spec: { ended: false, details: { a: { b: [1] } }, lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
+    to: { spec: { ended: false, details: { a: { b: [1] } }, count: 2 } }
   - name: the id of a lifecycle never changes
     from: { spec: { lifecycle: { id: a, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
-    to: { spec: { lifecycle: { id: b } } }
+    to: { spec: { lifecycle: { id: b, state: Open, openedAt: "2026-11-23T10:00:00Z" } } }
     refused: spec.lifecycle.id
+    says: is immutable
   - name: eventType never changes
     from: {}
     to: { spec: { eventType: other } }

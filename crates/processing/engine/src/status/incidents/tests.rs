@@ -106,7 +106,7 @@ fn an_outage_with_a_relapse_gives_one_pair() {
     assert_eq!(shop.after(1), "(");
     let details = json!({
         "summary": "github: the Destination billing has been behind since 1970-01-01T00:00:00Z (ReceiverFails), with 7 waiting events",
-        "fingerprint": "eu/team/github/billing", "destination": "billing",
+        "fingerprint": "eu/team/github/billing", "destination": "billing", "ingestor": "github",
         "reason": "ReceiverFails", "count": 7, "command": "zen-fabric check -n team",
     });
     assert_eq!(shop.notices[0].1["details"], details);
