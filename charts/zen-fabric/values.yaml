@@ -307,7 +307,8 @@ observations:
   max: null
 
 # What the Ingestors of a namespace may follow, objects or logs (pods, pods/log), in their namespace or, with
-# allNamespaces, in all: {namespace: …, group: …, resources: […]}. The core group needs no `group`.
+# allNamespaces, in all: {namespace: …, group: …, resources: […]}. The core group needs no `group`. For a
+# scanner's reports add `workloads: true`, which grants get on Deployments, StatefulSets, DaemonSets and CronJobs.
 sources: []
 
 # Remediations: changes of objects, which somebody approves (docs/remediation.md).

@@ -15,6 +15,14 @@ rules:
   - apiGroups: [{{ default "" .group | quote }}]
     resources: {{ toJson .resources }}
     verbs: {{ ternary "[get, list, watch]" "[list, watch]" (has "pods/log" .resources) }}
+  {{- if .workloads }}
+  - apiGroups: [apps]
+    resources: [deployments, statefulsets, daemonsets]
+    verbs: [get]
+  - apiGroups: [batch]
+    resources: [cronjobs]
+    verbs: [get]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $role }}Binding

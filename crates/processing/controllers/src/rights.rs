@@ -27,11 +27,15 @@ pub(crate) fn rule_yaml(group: &str, resource: &str, verbs: &str) -> String {
 }
 
 /// Returns the RBAC rules that the source needs to read its objects or logs, as YAML.
-fn source_rules(watched: &Watched<'_>) -> String {
+fn source_rules(watched: &Watched<'_>, reads_workloads: bool) -> String {
     let (group, resource) = (watched.group, watched.resource);
     let mut rules = rule_yaml(group, resource, "list, watch");
     if let Some(subresource) = watched.subresource {
         rules += &rule_yaml(group, &format!("{resource}/{subresource}"), "get");
+    }
+    if reads_workloads {
+        rules += &rule_yaml("apps", "deployments, statefulsets, daemonsets", "get");
+        rules += &rule_yaml("batch", "cronjobs", "get");
     }
     rules
 }
@@ -51,8 +55,10 @@ fn quoted(namespace: &str) -> String {
 
 /// Returns the YAML of a role and binding that let the service account of an Ingestor's source read its objects or
 /// logs. `core_account` is the core's own, if known. The API server has validated all names, so they can't inject YAML.
+/// An Ingestor with `dedup.scope` also reads the workloads of its findings.
 pub fn source_yaml(
     source: ClusterSource<'_>,
+    reads_workloads: bool,
     namespace: &str,
     denied_verb: &str,
     core_account: Option<&CoreAccount>,
@@ -63,14 +69,16 @@ pub fn source_yaml(
         Some(subresource) if denied_verb == "get" => format!("{kind}/{subresource}"),
         _ => kind.clone(),
     };
-    let suffix = watched.subresource.map(|it| format!("-{it}"));
+    // Other Ingestors may be bound to the role for the kind alone, and must neither gain nor take these rights.
+    let further = reads_workloads.then_some("workloads");
+    let suffix = watched.subresource.or(further).map(|it| format!("-{it}"));
     let role_namespace = (!watched.all_namespaces).then_some(namespace);
     grant_yaml(
         &format!("{denied_verb} {denied} {scope}"),
         (namespace, ACCOUNT, core_account),
         &format!("{ACCOUNT}-{kind}{}", suffix.unwrap_or_default()),
         role_namespace,
-        &source_rules(&watched),
+        &source_rules(&watched, reads_workloads),
     )
 }
 
@@ -163,7 +171,8 @@ mod tests {
 
     fn list_yaml(informer: Value, namespace: &str, core: Option<&CoreAccount>) -> String {
         let informer: Informer = serde_json::from_value(informer).unwrap();
-        source_yaml(ClusterSource::Objects(&informer), namespace, "list", core)
+        let source = ClusterSource::Objects(&informer);
+        source_yaml(source, false, namespace, "list", core)
     }
 
     fn parsed<const N: usize>(yaml: &str) -> [Value; N] {
@@ -232,12 +241,25 @@ mod tests {
     }
 
     #[test]
+    fn workloads_are_granted_as_in_the_sample_by_a_role_of_their_own() {
+        let sample = include_str!("../../../../examples/cluster/trivy-reports.yaml");
+        let sample: Vec<Value> = serde_saphyr::from_multiple(sample).unwrap();
+        let informer = sample.last().unwrap()["spec"]["source"]["informer"].clone();
+        let informer: Informer = serde_json::from_value(informer).unwrap();
+        let yaml = source_yaml(ClusterSource::Objects(&informer), true, "a", "list", None);
+        let [role, _] = parsed(&yaml);
+        assert_eq!(role["rules"], sample[0]["rules"]);
+        let name = "zen-source-vulnerabilityreports.aquasecurity.github.io-workloads";
+        assert_eq!(role["metadata"]["name"], name);
+    }
+
+    #[test]
     fn logs_need_a_right_of_their_own() {
         let logs = Logs {
             pod_selector: "app=web".to_owned(),
             container: None,
         };
-        let yaml = source_yaml(ClusterSource::Lines(&logs), "team", "get", None);
+        let yaml = source_yaml(ClusterSource::Lines(&logs), false, "team", "get", None);
         assert!(yaml.starts_with("# team/zen-source may not get pods/log in namespace team."));
         let [role, _] = parsed(&yaml);
         // It must not replace the role of a source that follows Pods.

@@ -2,4 +2,4 @@
 sources:
   - { namespace: team-a, resources: [configmaps, events] }
   - { namespace: team-a, resources: [pods, pods/log] }
-  - { namespace: security, group: aquasecurity.github.io, resources: [vulnerabilityreports], allNamespaces: true }
+  - { namespace: security, group: aquasecurity.github.io, resources: [vulnerabilityreports], allNamespaces: true, workloads: true }

@@ -136,10 +136,11 @@ pub(super) fn ready_condition(
                 "the core may not act as the service account {ACCOUNT}: apply this release's chart or deploy/rbac/core.yaml"
             ),
         ),
-        SourceError::Forbidden(verb) => (
-            Reason::Forbidden,
-            rights::source_yaml(source, namespace, verb, inputs.core),
-        ),
+        SourceError::Forbidden(verb) => {
+            let has_scope = inputs.ingestor.spec.expanded().dedup.scope.is_some();
+            let grant = rights::source_yaml(source, has_scope, namespace, verb, inputs.core);
+            (Reason::Forbidden, grant)
+        }
         SourceError::NoKind => {
             let advice = source.advice_without_kind();
             let message = format!("the cluster has no {resource} in this version: {advice}");
