@@ -60,7 +60,8 @@ fn titles(slack: &Recorder) -> Vec<String> {
             .as_str()
             .unwrap()
             .lines()
-            .map(str::to_owned)
+            // This invisible character keeps `]:` from being markup.
+            .map(|line| line.replace('\u{2060}', ""))
             .collect::<Vec<_>>()
     };
     messages.flat_map(lines).collect()

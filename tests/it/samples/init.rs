@@ -123,7 +123,10 @@ async fn slack_gets_only_the_announcements_about_its_ingestor() {
         ] {
             let observation = json!({
                 "apiVersion": "zen.watcher.io/v1", "kind": "Observation", "metadata": { "name": "one" },
-                "spec": { "source": source, "category": "security", "severity": severity, "eventType": "a", "details": details },
+                "spec": {
+                    "source": source, "category": "security", "severity": severity, "eventType": "a", "details": details,
+                    "detectedAt": "2026-11-23T10:00:00Z",
+                },
             });
             std::fs::write(&file, observation.to_string()).unwrap();
             let arguments = format!("validate - --try {}", file.display());

@@ -196,3 +196,26 @@ fn the_net_change_of_a_list_has_no_manager() {
     let next = written(6, 1, &["helm//6", "label//4"]);
     assert_eq!(manager_of(&mut changes, next), Some("helm".into()));
 }
+
+/// `docs/changes.md` has this figure.
+#[test]
+fn the_sample_counts_under_450_bytes_for_a_deployment_with_two_containers() {
+    let sample = include_str!("../../../../../../examples/cluster/deployment-changes.yaml");
+    let mut sample: Vec<serde_json::Value> = serde_saphyr::from_multiple(sample).unwrap();
+    let ingestor = serde_json::from_value(sample.pop().unwrap()).unwrap();
+    let changes = Changes::of(&ingestor, &Memory::default());
+    let env = json!([{ "name": "LOG_LEVEL", "value": "info" }]);
+    let containers = json!([
+        { "name": "web", "image": "registry.example.com/shop/web:1.0", "env": env, "args": ["serve"] },
+        { "name": "proxy", "image": "envoyproxy/envoy:v1.31.0" },
+    ]);
+    let pod = json!({ "containers": containers, "securityContext": {} });
+    let body = json!({ "spec": { "replicas": 2, "template": { "spec": pod } } });
+    let deployment = Object {
+        body: body.to_string().into(),
+        ..written(1, 2, &["helm//1", "controller/status/1"])
+    };
+    let entry = changes.unwrap().unwrap().entry(&deployment, None);
+    assert!(!entry.has_error);
+    assert!((400..450).contains(&entry.bytes()), "{}", entry.bytes());
+}
