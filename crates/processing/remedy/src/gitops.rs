@@ -9,6 +9,7 @@ use serde_json::Value;
 use crate::{hidden, steps::parse_time};
 
 pub const REVERTED: &str = "Reverted";
+pub const REVERT_UNKNOWN: &str = "RevertUnknown";
 
 /// How long after a patch its target is watched. Argo CD reconciles every three minutes, and Flux's guides suggest up
 /// to an hour.

@@ -147,13 +147,14 @@ pub fn end_message(remediation: &ZenAgentRemediation, phase: Phase) -> String {
     let Some(last_message) = ready_condition.map(|ready| &ready.message) else {
         return why.to_owned();
     };
-    // If the last message is YAML, the new first line is a comment, so that the whole text can still be applied.
-    let comment = if last_message.starts_with('#') {
-        "# "
-    } else {
-        ""
-    };
-    format!("{comment}{why}. The last message:\n{last_message}")
+    with_first_line(&format!("{why}. The last message:"), last_message)
+}
+
+/// Puts a line before a message. If that is YAML, the line is a comment, so that the whole text can still be applied.
+#[must_use]
+pub fn with_first_line(line: &str, message: &str) -> String {
+    let comment = if message.starts_with('#') { "# " } else { "" };
+    format!("{comment}{line}\n{message}")
 }
 
 /// Returns whether one of the `others`, which are remediations, is changing the object with this UID.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use tracing::{info, warn};
+use tracing::info;
 
 use super::{
     namespace::{StepOutcome, StepResult, StepRunner},
@@ -19,7 +19,7 @@ use remedy::{
     cause::TARGET_MAY_BE_NEWER,
     gitops, hidden, plan,
     rules::check_automatic_approval,
-    steps::{AWAITING_RULE, is_target_busy},
+    steps::{AWAITING_RULE, is_target_busy, with_first_line},
     verify,
 };
 
@@ -198,10 +198,8 @@ impl StepRunner<'_> {
         };
         let title = target.title;
         if worked == Ok(true) {
-            let ready =
-                ConditionState::ok("AsExpected", format!("{title} is in the desired state"));
             let status = self.ended_status(Phase::Succeeded);
-            return self.write_status(ready, status).await;
+            return self.write_status(as_expected(&title), status).await;
         }
         let within = spec.verify.as_ref().map(|it| duration::parse(&it.within));
         let within = within
@@ -221,22 +219,34 @@ impl StepRunner<'_> {
             .await
     }
 
-    /// Fails a succeeded remediation whose patch was reverted, also by a tool that has recreated the object.
+    /// Fails a succeeded remediation whose patch was reverted, also by a tool that has recreated the object. A failed
+    /// read is no evidence against the success, so it changes only the condition's reason.
     pub(super) async fn watch_for_revert(&self, pause: Duration) -> StepResult {
         let reading = async {
             let target = self.find_target().await?;
             let object = self.read_by_name(&target).await?;
-            Ok::<_, StepError>(object.and_then(|it| self.revert(&target.title, &it)))
+            Ok::<_, StepError>((target.title, object))
         };
-        match reading.await {
-            Ok(Some(why)) => return self.end_as_reverted(why).await,
-            Ok(None) => {}
-            // A failed read is no evidence against the success.
-            Err(error) => {
-                warn!(remediation = %self.full_name(), ?error, "a target can't be checked for a revert; it is tried again");
+        let status = self.stored_status();
+        let mut conditions = status.conditions.iter();
+        let was_unknown = conditions.any(|it| it.reason == gitops::REVERT_UNKNOWN);
+        let ready = match reading.await {
+            Ok((title, Some(object))) if let Some(why) = self.revert(&title, &object) => {
+                return self.end_as_reverted(why).await;
             }
-        }
-        Ok(StepOutcome::RetryAfter(pause))
+            Ok((title, _)) if was_unknown => as_expected(&title),
+            // Only the first failure is written, since each write brings the next read at once.
+            Err(error) if !was_unknown => {
+                let line = format!(
+                    "{} was changed, but can't be read, so a revert would go unnoticed:",
+                    self.target_kind_and_name()
+                );
+                let why = with_first_line(&line, &error.into_message());
+                ConditionState::ok(gitops::REVERT_UNKNOWN, why)
+            }
+            Ok(_) | Err(_) => return Ok(StepOutcome::RetryAfter(pause)),
+        };
+        self.write_status(ready, status).await
     }
 
     /// Returns a message if the target is watched for a revert, and `object` shows one.
@@ -296,6 +306,10 @@ impl StepRunner<'_> {
         self.write_status(ready, self.ended_status(Phase::Undone))
             .await
     }
+}
+
+fn as_expected(title: &str) -> ConditionState {
+    ConditionState::ok("AsExpected", format!("{title} is in the desired state"))
 }
 
 /// Returns whether a remediation has worked: a deleted target is gone, `verify` is true, or a restart has rolled out.

@@ -214,6 +214,13 @@ impl StepError {
     pub(super) fn permanent(reason: &'static str, message: impl Into<String>) -> Self {
         Self::Permanent(Refusal::new(reason, message))
     }
+
+    pub(super) fn into_message(self) -> String {
+        match self {
+            Self::Permanent(it) | Self::Withdrawn(it) | Self::Blocked(it) => it.message,
+            Self::Transient(failure) | Self::StatusWrite(failure) => failure.to_string(),
+        }
+    }
 }
 
 /// Returns how long to wait after a call that may succeed later.
