@@ -14,8 +14,9 @@ use kube::{Api, Client, client::Body};
 use serde_json::{Value, json};
 
 use super::{
+    jobs::each_reopening_starts_one_job,
     rules::{green_doors, ingestor, observation, observe, rule},
-    world::{Core, REMEDIATIONS, Team, World, config_map},
+    world::{Core, REMEDIATIONS, Team, World, config_map, remediation, role, subject},
 };
 use crate::common::{api::ApiExt as _, assert_contains, eventually, found};
 
@@ -32,6 +33,9 @@ async fn rules_outlast_incidents() {
         Box::pin(an_automatic_rule_gives_up_what_waited_or_floods(&world)),
         Box::pin(a_proposal_ends_with_its_alert(&world)),
         Box::pin(a_proposal_follows_its_target_while_an_alert_fires(&world)),
+        Box::pin(a_later_alert_counts_in_the_targets_namespace(&world)),
+        Box::pin(an_unreadable_target_shows_before_and_after_a_change(&world)),
+        Box::pin(each_reopening_starts_one_job(&world)),
         Box::pin(a_rule_knows_that_it_lacks_a_permission(&world)),
         Box::pin(a_listed_renewal_triggers_nothing(&world)),
         Box::pin(a_denial_needs_no_announcement(&world)),
@@ -146,7 +150,7 @@ async fn vanished_pods_take_no_place(world: &World) {
     drop(core);
     let mut late = observation(&source, "recreated");
     late["spec"]["resource"]["kind"] = "Pod".into();
-    late["metadata"]["annotations"]["zen.io/received-at"] = late["spec"]["detectedAt"].clone();
+    late["metadata"]["annotations"]["zen.io/received-at"] = "2026-01-01T00:00:00Z".into();
     team.create(&late).await;
     create_pod(&team, "recreated").await;
     let _next = world.core(&team);
@@ -254,6 +258,106 @@ async fn a_proposal_follows_its_target_while_an_alert_fires(world: &World) {
     let _core = world.core(&team);
     let status = team.until_reason(name, "TargetMayBeNewer").await;
     assert_eq!(status["targetUid"], replacement["metadata"]["uid"]);
+}
+
+async fn a_later_alert_counts_in_the_targets_namespace(world: &World) {
+    let (shop, bank) = (world.namespace("shop").await, world.namespace("bank").await);
+    let mut rule = rule("Required");
+    rule["spec"]["target"]["namespaces"] = json!([shop.name, bank.name]);
+    let team = world.namespace("guards").await;
+    let cores = subject("Group", "system:serviceaccounts:zen-system");
+    let mut grant = role("guards", "", &["serviceaccounts"], &["impersonate"], &cores);
+    grant[0]["rules"][0]["resourceNames"] = json!([format!("zen-remediator.{}", team.name)]);
+    for object in grant.iter().chain([&rule]) {
+        team.create(object).await;
+    }
+    let source = team.create(&ingestor(&team)).await;
+    let transition = async |of: &Team, id: &str, ended: bool| {
+        let mut alert = observation(&source, "colors");
+        alert["metadata"]["name"] = format!("{id}-{ended}").into();
+        alert["metadata"]["labels"]["zen.io/alert-id"] = id.into();
+        alert["spec"]["resource"]["namespace"] = of.name.as_str().into();
+        alert["spec"]["ended"] = ended.into();
+        team.create(&alert).await;
+    };
+    shop.create(&config_map()).await;
+    bank.create(&config_map()).await;
+    for (of, id) in [(&shop, "a"), (&bank, "b"), (&shop, "c")] {
+        transition(of, id, false).await;
+    }
+    let core = world.core(&team);
+    until_count(&team, "passedOver", 1).await;
+    let mut proposals = Vec::new();
+    for it in remediations(&team).await {
+        let name = it["metadata"]["name"].as_str().unwrap().to_owned();
+        let status = team.until_reason(&name, "ApprovalRequired").await;
+        proposals.push((name, status, it["spec"]["target"]["namespace"] == shop.name));
+    }
+    assert_eq!(proposals.len(), 2);
+
+    drop(core);
+    transition(&shop, "a", true).await;
+    transition(&bank, "b", true).await;
+    for (name, status, _) in &proposals {
+        team.approve(name, status).await;
+    }
+    let _next = world.core(&team);
+    for (name, _, is_in_shop) in &proposals {
+        let reason = if *is_in_shop {
+            "AsExpected"
+        } else {
+            "AlertEnded"
+        };
+        team.until_reason(name, reason).await;
+    }
+    assert_eq!((green_doors(&shop).await, green_doors(&bank).await), (1, 0));
+}
+
+async fn an_unreadable_target_shows_before_and_after_a_change(world: &World) {
+    let team = world.namespace("unreadable").await;
+    let blind_core = || {
+        let (client, _) = forbidding(world, |it| it.uri().path().ends_with("/colors"));
+        World::core_with(client, &team)
+    };
+    let state_of = async |event_type: &str| {
+        let announcement = team.until_observation(event_type).await;
+        announcement["spec"]["lifecycle"].clone()
+    };
+    let mut map = config_map();
+    map["metadata"]["labels"] = json!({ "kustomize.toolkit.fluxcd.io/name": "apps" });
+    team.create(&map).await;
+    let action = json!({ "patch": "data: { door: green }" });
+    let created = team.create(&remediation("paint", &action)).await;
+    let core = world.core(&team);
+    let proposed = team.until_phase("paint", "Proposed").await;
+    drop(core);
+
+    team.approve("paint", &proposed).await;
+    let core = blind_core();
+    team.until_reason("paint", "Forbidden").await;
+    let blocked = state_of("remediation_blocked").await;
+    assert_eq!(blocked["id"], created["metadata"]["uid"]);
+    assert_eq!(blocked["state"], "Open");
+    assert_eq!(state_of("remediation_proposed").await["state"], "Replaced");
+    drop(core);
+
+    let core = world.core(&team);
+    team.until_phase("paint", "Succeeded").await;
+    let blocked = state_of("remediation_blocked").await;
+    assert_eq!([&blocked["state"], &blocked["by"]], ["Decided", "admin"]);
+    drop(core);
+
+    let core = blind_core();
+    let unknown = team.until_reason("paint", "RevertUnknown").await;
+    assert_eq!(unknown["phase"], "Succeeded");
+    let grant = unknown["conditions"][0]["message"].as_str().unwrap();
+    assert_contains(grant, "a revert would go unnoticed");
+    let grant = serde_saphyr::from_multiple::<Value>(grant).unwrap();
+    assert_eq!(grant[0]["rules"][0]["resources"], json!(["configmaps"]));
+    drop(core);
+
+    let _core = world.core(&team);
+    team.until_reason("paint", "AsExpected").await;
 }
 
 async fn a_rule_knows_that_it_lacks_a_permission(world: &World) {

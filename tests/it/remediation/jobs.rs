@@ -3,6 +3,8 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use cluster::User;
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::{
@@ -251,6 +253,65 @@ async fn hourly_limit_holds_across_cores() {
     let unlimited = json!({ "spec": { "perHour": null } });
     team.patch(path, &unlimited).await.unwrap();
     eventually("all Jobs start", async || jobs(&team).await.len() == 5).await;
+}
+
+/// A reopening comes by the watch or by a list. Its finding's renewals start nothing, also under another core.
+pub(super) async fn each_reopening_starts_one_job(world: &World) {
+    let team = world.namespace("reopened").await;
+    let source = prepare(&team).await;
+    let change = async |annotations: Value, lifecycle: Value| {
+        let patch = json!({ "metadata": { "annotations": annotations }, "spec": { "lifecycle": lifecycle } });
+        let path = "zen.watcher.io/v1/observations/finding";
+        team.patch(path, &patch).await.unwrap();
+    };
+    let renew = async || change(json!({ "zen.io/window-end": Timestamp::now() }), json!({})).await;
+    let reopen = async || {
+        let fixed = json!({ "state": "Fixed", "endedAt": Timestamp::now() });
+        change(json!({}), fixed).await;
+        let reopened = json!({ "zen.io/reopened-at": Timestamp::now() });
+        change(reopened, json!({ "state": "Open", "endedAt": null })).await;
+        renew().await;
+    };
+    // The rule handles changes in their order, and lists by name. So a later event's Job shows that it has seen all.
+    let finding_jobs_before = async |event: &str| {
+        team.create(&observation(&source, event)).await;
+        let count = async |name: &str| {
+            let is_own = |it: &&Value| it["metadata"]["annotations"]["zen.io/observation"] == name;
+            jobs(&team).await.iter().filter(is_own).count()
+        };
+        eventually(event, async || count(event).await == 1).await;
+        count("finding").await
+    };
+    let mut finding = observation(&source, "finding");
+    finding["spec"]["lifecycle"] =
+        json!({ "id": "a", "state": "Open", "openedAt": Timestamp::now() });
+    let created = team.create(&finding).await["metadata"].take();
+    let core = world.core(&team);
+    reopen().await;
+    assert_eq!(finding_jobs_before("watched").await, 2);
+    drop(core);
+
+    // Creation times have whole seconds, and the next event must be younger than `handledUntil`.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    reopen().await;
+    // The previous owner had handled the finding's creation, and was about to list because its watch had expired.
+    let previous = Team {
+        client: world.cluster.client(&User::core()).unwrap(),
+        ..world.as_user(&team, "writer")
+    };
+    let status = json!({ "status": {
+        "handledUntil": created["creationTimestamp"],
+        "source": { "of": "rule", "version": created["resourceVersion"], "list": {} },
+    } });
+    let path = "zen.watcher.io/v1/remediationrules/scan/status";
+    previous.patch(path, &status).await.unwrap();
+    let core = world.core(&team);
+    assert_eq!(finding_jobs_before("listed").await, 3);
+    drop(core);
+
+    let _core = world.core(&team);
+    renew().await;
+    assert_eq!(finding_jobs_before("renewed").await, 3);
 }
 
 /// Kills a core while it starts Jobs, and starts another one. Returns whether the first one got as far as `death`.

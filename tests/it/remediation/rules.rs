@@ -2,6 +2,7 @@
 //! and only a user who may approve remediations may write an automatic rule.
 
 use api::{RemediationRuleStatus, ZenAgentRemediation, remediation::Phase};
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use serde_json::{Value, json};
@@ -44,7 +45,7 @@ pub(super) fn observation(ingestor: &Value, door: &str) -> Value {
         },
         "spec": {
             "source": "house", "category": "operations", "severity": "low", "eventType": "door_blue",
-            "detectedAt": "2026-01-01T00:00:00Z",
+            "detectedAt": Timestamp::now(),
             "resource": { "apiVersion": "v1", "kind": "ConfigMap", "name": door },
         },
     })
