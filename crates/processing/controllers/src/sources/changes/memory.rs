@@ -4,7 +4,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
 
-/// About 35,000 Deployments with the sample.
+/// About 37,000 Deployments, since the sample counts up to 450 bytes for one with two containers.
 pub(super) const MAX_INGESTOR_BYTES: usize = 16 << 20;
 const MAX_NAMESPACE_BYTES: usize = 32 << 20;
 const MAX_CORE_BYTES: usize = 128 << 20;
