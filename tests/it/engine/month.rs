@@ -52,7 +52,8 @@ fn assert_ci(heard: &BTreeMap<usize, String>, day: u64) {
     for (number, state) in heard {
         let allowed: &[&str] = match today - number {
             age if age == 0 || *number < FIRST_OF_CI => &["low"],
-            1..=3 => &["low", "Unreported"],
+            // A sweep comes only half a day after the last takeover.
+            1..=7 => &["low", "Unreported"],
             _ => &["Unreported"],
         };
         assert!(allowed.contains(&&**state), "day {day}: {heard:?}");
