@@ -27,6 +27,10 @@ pub(super) fn lines(item: &Item, spec: &ObservationSpec) -> Vec<String> {
         value.as_str().filter(|_| has_own_lines(item, name))
     };
     let mut lines = text(CHANGE).map(change_lines).unwrap_or_default();
+    // The proposal has ended, so there is nothing left to weigh or to approve.
+    if item.changed_at().is_some() {
+        return lines;
+    }
     lines.extend(AFTER_CHANGE.into_iter().filter_map(|name| {
         let line = format!("{name}: {}", one_line(text(name)?));
         Some(truncate(&line, MAX_LINE_BYTES))
@@ -56,7 +60,22 @@ fn change_lines(change: &str) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
+    use crate::notify::sample_item;
+
+    #[test]
+    fn an_ended_proposal_offers_no_command() {
+        let at = "2026-01-02T00:00:00.000000Z";
+        let item = sample_item(json!({
+            "/spec/source": OWN_SOURCE,
+            "/spec/details": { "change": "delete", "command": "approve it", "warning": "Flux" },
+            "/spec/lifecycle": { "id": "a", "state": "Decided", "openedAt": at, "endedAt": at, "changedAt": at },
+        }));
+        let spec = item.observation().unwrap().spec;
+        assert_eq!(lines(&item, &spec), ["change: delete"]);
+    }
 
     #[test]
     fn a_change_that_is_cut_says_so() {
