@@ -269,6 +269,15 @@ async fn an_alarm_is_open_for_as_long_as_its_ingestor_has_it() {
 
     rig.push(&uid, spec, "back").await;
     until_states(&rig, &["Replaced", "Resolved", "Resolved"]).await;
+
+    // The next silence is open, although the core that has ended this one had a clock that was ahead.
+    let mut all = rig.observations().await.into_iter();
+    let end = all.find(|it| it.spec.ended == Some(true)).unwrap();
+    let ahead = json!({ "annotations": { "zen.io/received-at": "2026-01-02T00:00:00.5Z" } });
+    let (api, patch) = (rig.api::<Observation>(), json!({ "metadata": ahead }));
+    api.merge_patch(&end.name_any(), patch).await;
+    sleep(Duration::from_mins(12)).await;
+    assert_eq!(open(&rig).await.len(), 1);
     rig.close().await;
 }
 

@@ -10,7 +10,7 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tracing::warn;
 
-use crate::{Context, conditions::to_timestamp};
+use crate::Context;
 use api::{
     Observation, ObservationSpec,
     annotations::{ALERT_ID_LABEL, RECEIVED_AT, SOURCE_LABEL, SUBJECT},
@@ -108,7 +108,7 @@ pub async fn end(
 pub fn end_as_news(proposal: &mut Observation, state: State, by: Option<&str>, now: Millis) {
     let open = proposal.spec.lifecycle.take();
     proposal.spec.lifecycle = open.map(|open| Lifecycle {
-        changed_at: Some(MicroTime(to_timestamp(now))),
+        changed_at: Some(MicroTime(time(now).0)),
         by: by.map(|user| user.chars().take(SUBDOMAIN).collect()),
         ..open.ended(state, time(now))
     });
@@ -142,7 +142,7 @@ async fn store(context: &Context, mut new: Observation) -> Result<(), Failure> {
         let last = before.last_accepted_at().unwrap_or_default();
         let at = context.clock.now().max(last.plus(Duration::from_millis(1)));
         let annotations = new.annotations_mut();
-        annotations.insert(RECEIVED_AT.to_owned(), to_timestamp(at).to_string());
+        annotations.insert(RECEIVED_AT.to_owned(), time(at).0.to_string());
         series = Some((before.admit(&mut new), before));
     }
     context.audience.record(&mut new).await;
