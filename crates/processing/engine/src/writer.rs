@@ -442,9 +442,13 @@ impl WriteError {
 
     /// Converts a failed API call to an error after which writes back off: of one Observation or all, by `scope`.
     pub(super) fn from_failure(reason: HoldReason, scope: Scope, failure: &Failure) -> Self {
+        let mut message = failure.to_string();
+        if failure.verb == Verb::List && failure.cause.code() == Some(400) {
+            message.push_str("; apply the CRDs of this release");
+        }
         Self {
             reason,
-            message: failure.to_string(),
+            message,
             scope,
             retry_after: failure.cause.retry_after(),
         }
