@@ -83,6 +83,22 @@ const approvesAndUndoesWithTheShownCommands = async page => {
   }
 };
 
+/** @param {Page} page */
+const tellsWhatIsOpenFromWhatHasEnded = async page => {
+  const total = (/** @type {number} */ count) =>
+    page.locator('.foot').getByText(`${count} Observations`, { exact: true });
+  await go(page, 'Observations');
+  // The proposal has ended, and its success and its undo are plain events.
+  await refreshUntil(page, total(23));
+  await page.getByRole('button', { name: 'Open', exact: true }).click();
+  await total(18).waitFor();
+  await page.getByRole('button', { name: 'All', exact: true }).click();
+  await total(24).waitFor();
+  await page.locator('a.finding', { hasText: 'decided' }).click();
+  await page.getByRole('article').getByText('Decided: it was approved or denied').waitFor();
+  await assertAccessible(page, 'ended-observation');
+};
+
 /**
  * The tests in Rust check how the server gets to these answers.
  * @param {Page} page
@@ -134,6 +150,7 @@ await Shop.run(
       const checkTypes = recordAnswers(page);
       await findsOneCveInTheSampleScan(page, shop);
       await approvesAndUndoesWithTheShownCommands(page, shop);
+      await tellsWhatIsOpenFromWhatHasEnded(page);
       await showsFullRulesAndRefusedLists(page);
       await worksWithoutGatewaysAndKeepsTextAsText(page, shop);
       await checkTypes(['/ui/observations', '/ui/observation', '/ui/remediations', '/ui/remediation', '/ui/rules']);

@@ -400,7 +400,7 @@ export interface OpenObservation {
   row: ObservationRow;
   category: string;
   createdAt: string;
-  lifecycle: { openedAt: string; endedAt?: string; by?: string } | null;
+  lifecycle: { id: string; state: string; openedAt: string; endedAt?: string; changedAt?: string; by?: string } | null;
   details: [string, string][];
 }
 
