@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::rig::{Api, Bench, TIMEOUT};
 
-const DEPLOYMENTS: Kind = ("apps/v1", "deployments");
+pub(super) const DEPLOYMENTS: Kind = ("apps/v1", "deployments");
 const COUNT: u64 = 10_000;
 const AT_ONCE: usize = 64;
 
@@ -71,7 +71,7 @@ pub(super) async fn measure(bench: &Bench) -> Result<Measured> {
     })
 }
 
-fn deployment(name: &str, tag: &str) -> Value {
+pub(super) fn deployment(name: &str, tag: &str) -> Value {
     let labels = json!({ "app": name });
     let env = json!([{ "name": "LOG_LEVEL", "value": "info" }]);
     let container = json!({ "name": "web", "image": format!("images.example.com/shop/{name}:{tag}"), "env": env });

@@ -18,7 +18,10 @@ use parking_lot::Mutex;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::findings::{FINDINGS_EACH, create_reports, memory_of_cores, scanner};
+use super::{
+    changes::{DEPLOYMENTS, deployment},
+    findings::{FINDINGS_EACH, create_reports, memory_of_cores, scanner},
+};
 use crate::rig::{Api, Bench, Rig, TIMEOUT, path_of, webhook};
 
 const MAX_GROWTH_MIB: u64 = 80;
@@ -27,9 +30,6 @@ const MAX_WAIT_MS: f64 = 2_000.0;
 /// With `ALERT_EVERY`, they span a minute, and so meet the cores' periodic lists.
 const ALERTS: u64 = 30;
 const ALERT_EVERY: Duration = Duration::from_secs(2);
-
-/// Longest wait for all findings, which a slow disk writes at a hundred a second.
-const SCAN_TIMEOUT: Duration = Duration::from_mins(30);
 
 /// How many messages a receiver has got, and when it got the last.
 type Received = Arc<Mutex<(u64, Moment)>>;
@@ -40,12 +40,16 @@ pub(super) async fn measure(bench: &Bench) -> Result<[Measured; 2]> {
     let reports = bench.open_findings / FINDINGS_EACH;
     let total = reports * FINDINGS_EACH;
     create_reports(&rig, reports).await?;
+    create_workloads(&rig, reports).await?;
     let siem = start_receiver(&rig, &tasks, "siem", "info").await?;
     let pager = start_receiver(&rig, &tasks, "pager", "critical").await?;
     create_alerts(&rig).await?;
     let before = memory_of_cores(&rig);
     rig.load.create(INGESTORS, &scanner()).await?;
-    until_received(&siem, total, SCAN_TIMEOUT).await?;
+    // Each report has its own timeout, so that only a scan that stalls fails, and not a slow one.
+    for report in 1..=reports {
+        until_received(&siem, report * FINDINGS_EACH).await?;
+    }
     rig.until_drained().await?;
     // A new generation makes the core list and compare everything again, as after a takeover.
     let edit = json!({ "spec": { "silentAfter": "26h" } });
@@ -65,6 +69,17 @@ pub(super) async fn measure(bench: &Bench) -> Result<[Measured; 2]> {
     let bar = Bar::max(MAX_WAIT_MS);
     let time = Measured::from_samples("open-findings-end", &what, "ms", &waits, &bar);
     Ok([memory, time])
+}
+
+/// Creates the Deployment of each report, and the rights to read both.
+async fn create_workloads(rig: &Rig, count: u64) -> Result<()> {
+    for report in 0..count {
+        let workload = deployment(&format!("workload-{report}"), "1.0");
+        rig.load.create(DEPLOYMENTS, &workload).await?;
+    }
+    rig.load.apply(include_str!("sources.yaml")).await?;
+    rig.load.apply(include_str!("workloads.yaml")).await?;
+    Ok(())
 }
 
 async fn create_alerts(rig: &Rig) -> Result<()> {
@@ -88,7 +103,7 @@ async fn time_ends(rig: &Rig, pager: &Received) -> Result<Samples> {
         if let Some(why) = client.send_body(&url, number, body.into()).await {
             return Err(Error::new(format!("send an alert: {why}")));
         }
-        let received_at = until_received(pager, number + 1, TIMEOUT).await?;
+        let received_at = until_received(pager, number + 1).await?;
         if ended {
             waits.push(millis(received_at.since(sent_at)));
             tokio::time::sleep(ALERT_EVERY).await;
@@ -97,9 +112,9 @@ async fn time_ends(rig: &Rig, pager: &Received) -> Result<Samples> {
     Ok(waits.into_iter().collect())
 }
 
-async fn until_received(received: &Received, count: u64, timeout: Duration) -> Result<Moment> {
+async fn until_received(received: &Received, count: u64) -> Result<Moment> {
     let what = format!("a receiver has {count} messages");
-    eventually(&what, timeout, async || Ok(received.lock().0 >= count)).await?;
+    eventually(&what, TIMEOUT, async || Ok(received.lock().0 >= count)).await?;
     Ok(received.lock().1)
 }
 
