@@ -10,6 +10,7 @@ use harness::{
     clock::{Moment, millis},
     error::{Attempt as _, Error, Result},
     objects::{DESTINATIONS, INGESTORS, eventually},
+    process::memory_of,
     report::{Bar, Measured},
     sender::HttpClient,
 };
@@ -55,13 +56,22 @@ pub(super) async fn measure(bench: &Bench) -> Result<[Measured; 2]> {
     let edit = json!({ "spec": { "silentAfter": "26h" } });
     rig.load.merge(INGESTORS, "scanner", &edit).await?;
     let waits = time_ends(&rig, &pager).await?;
-    let grown = memory_of_cores(&rig).saturating_sub(before) >> 20;
+    let cores = rig.node.children();
+    if cores.is_empty() || cores.iter().any(|core| memory_of(*core).current == 0) {
+        return Err(Error::new("measure the cores' memory: a core has ended"));
+    }
+    let after = memory_of_cores(&rig);
+    let (grown, before, after) = (
+        after.saturating_sub(before) >> 20,
+        before >> 20,
+        after >> 20,
+    );
     tasks.stop(Duration::from_secs(1)).await.ok();
     let memory = Measured {
         row: "open-findings".to_owned(),
         what: format!("{total} open findings of {reports} watched reports, and two Destinations"),
         bar: format!("a core grows by ≤ {MAX_GROWTH_MIB} MiB"),
-        result: format!("two cores together grow by {grown} MiB"),
+        result: format!("two cores together grow by {grown} MiB, from {before} to {after}"),
         met: Some(grown <= MAX_GROWTH_MIB),
         details: Vec::new(),
     };
