@@ -66,6 +66,7 @@ spec:
         && object.?status.?incidents == oldObject.?status.?incidents
         && object.?status.?handshakes == oldObject.?status.?handshakes
         && object.?status.?droppedRepeats == oldObject.?status.?droppedRepeats
+        && object.?status.?unscanned == oldObject.?status.?unscanned
         && object.?status.?history == oldObject.?status.?history
         && object.?status.?registration == oldObject.?status.?registration
         && object.?status.?source == oldObject.?status.?source
