@@ -48,6 +48,10 @@ impl RuleLoop {
         if observation.spec.ended == Some(false) {
             self.wait_for_possible_end(observation).await;
         }
+        // The finding's end may have withdrawn its proposal since the last list, and no repeat would follow.
+        if cause::reopened_at(observation).is_some() {
+            self.remediations = None;
+        }
         loop {
             self.load_remediations().await;
             let existing = self.remediations.as_deref().unwrap_or_default();
