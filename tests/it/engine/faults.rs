@@ -16,7 +16,10 @@ use proptest::{prelude::*, sample::select};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::rig::{Rig, event, observations};
+use super::{
+    rig::{Rig, event, observations},
+    states::TWO_SWEEPS,
+};
 use crate::common::{
     api::{ApiExt as _, uid_of},
     journal::accepted,
@@ -157,7 +160,8 @@ async fn run(inputs: &[Input], disturbances: &[Disturbance]) -> Outcome {
     for input in remaining {
         run.accept(input).await;
     }
-    run.outcome().await
+    let refuses_update = |it| matches!(it, &Disturbance::Fault(_, Verb::Update, Fault::Forbidden));
+    run.outcome(disturbances.iter().any(refuses_update)).await
 }
 
 impl Run {
@@ -211,9 +215,13 @@ impl Run {
         }
     }
 
-    async fn outcome(self) -> Outcome {
+    /// A refused update of an alert's earlier Observation holds no event up, and `needs_sweep`.
+    async fn outcome(self, needs_sweep: bool) -> Outcome {
         self.rig.faults().clear();
         let tally = self.rig.finished(&self.uid).await;
+        if needs_sweep {
+            sleep(TWO_SWEEPS).await;
+        }
         let mut tally = self.final_tally.unwrap_or(tally);
         tally.last_accepted_at = None;
         let mut objects = BTreeMap::new();

@@ -23,7 +23,7 @@ use super::{
 use crate::common::{api::ApiExt as _, create};
 
 /// Two turns of the sweep.
-const TWO_SWEEPS: Duration = Duration::from_secs(130);
+pub(super) const TWO_SWEEPS: Duration = Duration::from_secs(130);
 
 fn alerts() -> Value {
     json!({ "normalize": {
