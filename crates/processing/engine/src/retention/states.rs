@@ -74,30 +74,23 @@ impl Sweeper {
             }
             let results = join_all(writes).await;
             for (written, object) in results.into_iter().zip(objects) {
-                if let Err(failure) = written {
-                    self.note_unwritten(sharding_uid(object), failure, swept)?;
+                match written {
+                    Err(failure) if affects_all_writes(&failure) => return Err(failure),
+                    Err(failure) => self.note_unwritten(sharding_uid(object), failure, swept),
+                    Ok(()) => {}
                 }
             }
         }
         Ok(())
     }
 
-    /// Notes that a state couldn't be written. Returns the failure if it ends the sweep.
-    fn note_unwritten(
-        &self,
-        owner: IngestorUid,
-        failure: Failure,
-        swept: &mut Swept,
-    ) -> Result<(), Failure> {
-        if affects_all_writes(&failure) {
-            return Err(failure);
-        }
+    /// Notes that a state couldn't be written.
+    fn note_unwritten(&self, owner: IngestorUid, failure: Failure, swept: &mut Swept) {
         if is_refused_update(&failure) && self.context.ingestors.get(&owner).is_some() {
             let first = swept.refusals.entry(owner);
             first.or_insert_with(|| failure.to_string());
         }
         swept.note(failure);
-        Ok(())
     }
 
     async fn write_state(&self, object: &mut Aging, now: Millis) -> Result<(), Failure> {
@@ -208,8 +201,10 @@ impl Sweeper {
     ) -> Result<(), Failure> {
         for ((namespace, id), owner) in unsettled.into_found() {
             let _permit = Arc::clone(&self.limiter).acquire().await;
-            if let Err(failure) = self.writer.settle(&namespace, &id).await {
-                self.note_unwritten(owner, failure, swept)?;
+            match self.writer.settle(&namespace, &id).await {
+                Err(failure) if affects_all_writes(&failure) => return Err(failure),
+                Err(failure) => self.note_unwritten(owner, failure, swept),
+                Ok(()) => {}
             }
         }
         Ok(())
