@@ -114,8 +114,8 @@ async fn a_retry_sends_one_dead_letter_and_settles_its_twin() {
     let sent = fleet.send(PLAIN, &[0, 1], 5).await;
     // The copies move into the stored journals.
     mend_store(&fleet).await;
+    // A `retry` to cut the backoff short would settle each copy that is refused before its twin.
     fleet.service.refuse();
-    run(&fleet, "retry --waiting --yes").await;
     for number in &sent {
         until_states(&fleet, *number, &["failed"; 2]).await;
     }
