@@ -15,6 +15,8 @@ const ALL: &[usize] = &[0, 1, 2];
 #[ignore = "needs SeaweedFS: make test-ignored"]
 async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
     let mut fleet = Fleet::start("loss", 3, REQUIRE).await;
+    // Until then only a core knows the new journal, and none may own the Destination yet.
+    fleet.until_seen_at_home(0, 1).await;
     fleet.service.go_down();
     let mut sent = fleet.send_with_retries(ORDERED, ALL, 12).await;
     assert_eq!(fleet.gateways[0].store().await["localWaiting"], 0);
@@ -65,6 +67,7 @@ async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
 #[ignore = "needs SeaweedFS: make test-ignored"]
 async fn a_gateway_that_freezes_or_loses_the_store_is_replaced_until_it_is_back() {
     let mut fleet = Fleet::start("freeze", 2, "").await;
+    fleet.until_seen_at_home(0, 1).await;
     let first_epoch = fleet.gateways[0].until_available().await;
     fleet.service.go_down();
     let mut sent = fleet.send(ORDERED, &[0, 1], 10).await;

@@ -1,7 +1,7 @@
 //! Decides from facts which journals may have a Destination's ordered events (ADR 0102). It does no I/O.
 //!
-//! A journal joins when the core, a gateway or a status names it. Once it has reported marks, it stays until it has
-//! left empty, is replaced, or is given up. No timer removes one.
+//! A journal joins when the core, a gateway or a status names it. Once it has reported marks, or was seen to take
+//! events into the store, it stays until it has left empty, is replaced, or is given up. No timer removes one.
 
 mod stored;
 
@@ -35,6 +35,8 @@ enum Source {
     Named,
     /// An earlier owner has written it into the status, or its silence is there.
     Status,
+    /// It took events into the store. Other gateways name a new journal only after their next list of the store.
+    Accepted,
     Marks,
 }
 
@@ -235,6 +237,9 @@ impl Roster {
             }
             entry.is_stored = journal.role.is_stored();
             entry.seen = Some((journal.role, journal.link));
+            if entry.source == Source::Named && entry.is_stored && !journal.role.refuses_events() {
+                entry.source = Source::Accepted;
+            }
         }
     }
 

@@ -432,6 +432,24 @@ fn a_stored_journal_is_awaited_until_no_gateway_has_it_in_its_store() {
 }
 
 #[test]
+fn a_stored_journal_that_took_events_is_awaited_before_its_first_marks() {
+    for role in [ACCEPTING, RELEASED] {
+        let mut owner = Owner::new();
+        owner.gateways.hearsay.has_all_stored = true;
+        owner.set(LOST, "gw-1", role, JournalLink::Unreachable);
+        owner.pass(1);
+        owner.set(LOST, "gw-1", role, JournalLink::Left);
+        assert_eq!(owner.flows_after(1), role == RELEASED);
+        assert_eq!(owner.flows_after(DAY), role == RELEASED);
+
+        owner.set(LOST, "gw-1", RELEASED, JournalLink::Reachable);
+        owner.pass(0);
+        owner.report(LOST, marks(owner.now().wall, &[]));
+        assert!(owner.flows_after(0));
+    }
+}
+
+#[test]
 fn a_recreated_ingestor_waits_for_the_journal_that_was_away() {
     let mut owner = Owner::after_crash();
     let ingestor = owner.ingestor.take();
