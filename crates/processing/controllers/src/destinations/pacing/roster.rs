@@ -134,7 +134,7 @@ impl Entry {
     }
 
     /// Returns whether it was in a store that the gateways don't use any more. A journal that took events when it was
-    /// last seen may have only lost the one gateway that knows its store.
+    /// last seen, or before any marks, may have only lost the one gateway that knows its store.
     fn has_left_the_store(&self, gateways: &Gateways) -> bool {
         let was_accepting = self.seen.is_some_and(|(role, _)| !role.refuses_events());
         let hearsay = &gateways.hearsay;
@@ -142,6 +142,7 @@ impl Entry {
             && hearsay.has_all_stored
             && !hearsay.stored.contains(&self.name)
             && !was_accepting
+            && self.source != Source::Accepted
     }
 
     fn may_have_events(&self, gateways: &Gateways, is_listed: bool, had_events: bool) -> bool {

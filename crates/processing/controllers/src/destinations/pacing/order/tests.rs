@@ -433,12 +433,16 @@ fn a_stored_journal_is_awaited_until_no_gateway_has_it_in_its_store() {
 
 #[test]
 fn a_stored_journal_that_took_events_is_awaited_before_its_first_marks() {
-    for role in [ACCEPTING, RELEASED] {
+    for (role, last) in [
+        (ACCEPTING, ACCEPTING),
+        (ACCEPTING, RELEASED),
+        (RELEASED, RELEASED),
+    ] {
         let mut owner = Owner::new();
         owner.gateways.hearsay.has_all_stored = true;
         owner.set(LOST, "gw-1", role, JournalLink::Unreachable);
         owner.pass(1);
-        owner.set(LOST, "gw-1", role, JournalLink::Left);
+        owner.set(LOST, "gw-1", last, JournalLink::Left);
         assert_eq!(owner.flows_after(1), role == RELEASED);
         assert_eq!(owner.flows_after(DAY), role == RELEASED);
 
