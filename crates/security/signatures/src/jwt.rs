@@ -147,6 +147,16 @@ impl TokenVerifier {
         Ok(token)
     }
 
+    /// Verifies a JSON Web Token as [`Self::verify`] does, and returns all its claims as a JSON object.
+    ///
+    /// # Errors
+    /// The token is refused. The error is the reason.
+    pub fn verified_claims(&self, token: &str, now: i64) -> Result<Value, TokenError> {
+        self.verify(token, now)?;
+        // Claims may have kilobytes, so they aren't cached.
+        decode_part(token.split('.').nth(1).unwrap_or_default())
+    }
+
     /// Makes all checks of a token that don't depend on the time.
     fn verify_except_times(&self, token: &str) -> Result<Token, TokenError> {
         let mut parts = token.split('.');

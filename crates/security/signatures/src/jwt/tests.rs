@@ -124,6 +124,20 @@ fn claims(more: &Value) -> Value {
 }
 
 #[test]
+fn only_a_valid_token_gives_its_claims() {
+    let issuer = Issuer::new();
+    let verifier = TokenVerifier::new(rules(), &[issuer.key()]);
+    let header = json!({ "alg": "ES256", "kid": "k" });
+    let claims = claims(&json!({ "groups": ["sre"] }));
+    let token = issuer.sign(&header, &claims);
+    assert_eq!(verifier.verified_claims(&token, NOW), Ok(claims.clone()));
+    let later = verifier.verified_claims(&token, NOW + 1_000);
+    assert_eq!(later, Err(TokenError::Expired));
+    let foreign = verifier.verified_claims(&Issuer::new().sign(&header, &claims), NOW);
+    assert_eq!(foreign, Err(TokenError::BadSignature));
+}
+
+#[test]
 fn claims_and_type_are_required() {
     let issuer = Issuer::new();
     let judged = |change: &dyn Fn(&mut Rules), typ: &str, more: Value| {
