@@ -10,6 +10,7 @@
 #                                      (which makes programs for other machines), gitea (at which tests register
 #                                      hooks), seaweedfs, minio and garage (S3 servers), azurite (an emulator of Azure
 #                                      Storage), openapi-client (which generates clients),
+#                                      oauth2-proxy and oidc-provider (the login in front of a hosted console),
 #                                      mdbook and mermaid (which make the site of the manual),
 #                                      kafka (a folder of jars), nats-server, argo-events and bento (the peers of
 #                                      `make load`), or the data cel-spec, go-playground, octokit, page, bolt (Slack's framework)
@@ -61,17 +62,17 @@ look_up() { # name
     gitea) pin=gitea how=install_conda part=gitea ;;
     mdbook) pin=mdbook how=install_conda part=mdbook ;;
     seaweedfs) pin=seaweedfs how=install_conda part=weed ;;
-    coredns | garage | minio | prometheus | traefik) pin=$1 how=install_conda part=$1 ;;
+    coredns | garage | minio | oauth2-proxy | prometheus | traefik) pin=$1 how=install_conda part=$1 ;;
     zig) pin=zig how=install_pip ;;
     # `page` drives the page in a browser, judges its accessibility, and formats and checks its scripts.
-    azurite | bolt | buf | mermaid | openapi-client | page | receivers) pin=$1 how=install_npm ;;
+    azurite | bolt | buf | mermaid | oidc-provider | openapi-client | page | receivers) pin=$1 how=install_npm ;;
     # The conformance tests of CEL, by the authors of its specification (Apache-2.0).
     cel-spec) pin=data how=fetch_module package=cel.dev/expr part=tests/simple/testdata ;;
     # Recorded webhooks, by Dean Karn and the contributors of go-playground/webhooks (MIT).
     go-playground) pin=data how=fetch_module package=github.com/go-playground/webhooks/v6 part=testdata ;;
     # GitHub's example payloads, by Gregor Martynus and the contributors of octokit/webhooks (MIT).
     octokit) pin=octokit how=fetch_npm package=@octokit/webhooks-examples part=api.github.com/index.json ;;
-    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet kube-proxy kube-router coredns traefik prometheus helm helm4 promql oasdiff actionlint kafka nats-server argo-events bento gitea seaweedfs minio garage azurite mdbook mermaid zig buf openapi-client cel-spec go-playground octokit page receivers bolt, not '$1'" ;;
+    *) die "knows ${programs[*]} kube-controller-manager kube-scheduler kubelet kube-proxy kube-router coredns traefik prometheus helm helm4 promql oasdiff actionlint kafka nats-server argo-events bento gitea seaweedfs minio garage azurite oauth2-proxy oidc-provider mdbook mermaid zig buf openapi-client cel-spec go-playground octokit page receivers bolt, not '$1'" ;;
     esac
 }
 
