@@ -9,6 +9,7 @@ pub mod connection;
 pub mod dev_cluster;
 pub mod output;
 pub mod request;
+pub mod user;
 
 use std::process::ExitCode;
 

@@ -13,7 +13,7 @@ use base::{
     Millis,
     time::{Clock as _, SystemClock},
 };
-use command::cluster::{create, text_at};
+use command::{cluster::create, user::own_name};
 use ops::kube::failure::Failure;
 
 /// Age at which a session is replaced, a minute before gateways refuse it.
@@ -189,13 +189,6 @@ impl Session {
             Err(failure) => Err(failure.into()),
         }
     }
-}
-
-async fn own_name(client: &Client) -> Result<String, Failure> {
-    let review = json!({ "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview" });
-    let uri = "/apis/authentication.k8s.io/v1/selfsubjectreviews".to_owned();
-    let review = create(client, "SelfSubjectReview".to_owned(), uri, &review).await?;
-    Ok(text_at(&review, "/status/userInfo/username").to_owned())
 }
 
 /// Returns whether the user may `use` the subresource of Ingestors that has the level's name.
