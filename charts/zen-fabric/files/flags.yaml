@@ -142,3 +142,4 @@ gateway:
   - --tls-cert
   - --tls-key
   - --trusted-proxies
+  - --ui-url

@@ -67,10 +67,11 @@ impl Handle {
                 tasks.clone(),
                 &options.fetch,
                 (allowed, local.last_refusals()),
-                (
-                    Arc::clone(&shared.intake.regions.own_name),
-                    options.cluster_name.clone(),
-                ),
+                outbound::Installation {
+                    region: Arc::clone(&shared.intake.regions.own_name),
+                    cluster: options.cluster_name.clone(),
+                    console: options.ui_url.clone(),
+                },
             ),
             local,
         })

@@ -38,6 +38,8 @@ pub struct Options {
     pub has_delivery_threads: bool,
     /// Name that begins the titles of messages to people, and the keys of incidents.
     pub cluster_name: Option<Arc<str>>,
+    /// Origin of the hosted console, to which messages to people link.
+    pub ui_url: Option<Arc<str>>,
     /// Kafka brokers and NATS servers that Destinations may name, each as `host:port`.
     pub allowed_brokers: Vec<String>,
     /// Origins of the APIs at which Ingestors may register hooks, such as `https://api.github.com`.
@@ -240,6 +242,7 @@ impl Options {
             allows_loopback_replies: false,
             has_delivery_threads: false,
             cluster_name: None,
+            ui_url: None,
             allowed_brokers: Vec::new(),
             hook_hosts: Vec::new(),
             secrets_by_name: false,
@@ -275,6 +278,7 @@ impl Options {
             allows_loopback_replies: false,
             has_delivery_threads: false,
             cluster_name: gateway.cluster_name.as_deref().map(Arc::from),
+            ui_url: gateway.ui_url.as_ref().map(|url| Arc::from(&*url.0)),
             allowed_brokers: gateway.allowed_brokers.0.clone(),
             hook_hosts: gateway.hook_hosts.0.clone(),
             secrets_by_name: gateway.secrets_by_name,

@@ -63,6 +63,8 @@ struct Annotations {
     until_absent_for: Option<Box<str>>,
     #[serde(rename = "zen.io/audience")]
     audience: Option<Box<str>>,
+    #[serde(rename = "zen.io/subject")]
+    subject: Option<Box<str>>,
     #[serde(rename = "zen.io/unselected")]
     unselected: Option<Box<str>>,
 }

@@ -22,6 +22,6 @@ pub mod testing;
 use base::pool;
 
 pub use self::{
-    notify::{AllowedReceivers, Outbound},
+    notify::{AllowedReceivers, Installation, Outbound},
     target::own_service::OwnServices,
 };

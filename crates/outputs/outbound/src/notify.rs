@@ -71,6 +71,7 @@ struct Dispatcher {
     http_client: SsrfGuard,
     region: Arc<str>,
     cluster: Cluster,
+    console: Option<Arc<str>>,
     allowed: AllowedReceivers,
     rate_limit: RateLimit,
     requests: FairPool,
@@ -78,6 +79,15 @@ struct Dispatcher {
     last_refusals: Arc<LastRefusals>,
     /// For each Destination: when it was last used, its receiver, and what was sent.
     delivery_states: Mutex<HashMap<DestinationUid, (Instant, SharedDeliveryState)>>,
+}
+
+/// What messages to people say about where they come from.
+#[derive(Debug)]
+pub struct Installation {
+    pub region: Arc<str>,
+    pub cluster: Option<Arc<str>>,
+    /// Origin of the hosted console.
+    pub console: Option<Arc<str>>,
 }
 
 /// The private receivers that a namespace may reach without listing them.
@@ -141,7 +151,7 @@ impl Outbound {
         tasks: Tasks,
         fetch: &fetch::Options,
         (allowed, last_refusals): (AllowedReceivers, Arc<LastRefusals>),
-        (region, cluster): (Arc<str>, Option<Arc<str>>),
+        installation: Installation,
     ) -> Self {
         let options = fetch::Options {
             // The networks that are allowed for fetching signature keys aren't allowed for receivers.
@@ -154,8 +164,9 @@ impl Outbound {
             clock,
             tasks,
             http_client: SsrfGuard::with_max_requests(options, MAX_REQUESTS.into()),
-            region,
-            cluster: Cluster::new(cluster),
+            region: installation.region,
+            cluster: Cluster::new(installation.cluster),
+            console: installation.console,
             allowed,
             requests: FairPool::new(MAX_REQUESTS.into()),
             message_memory: FairPool::new(MAX_MESSAGES_BYTES),
@@ -262,6 +273,7 @@ impl Dispatcher {
         let mut style = ChatStyle {
             region,
             cluster: self.cluster.name.as_deref(),
+            console: self.console.as_deref(),
             omits_sender_text,
         };
         let first_try = self.send_message(&target, connection, &content, namespace, style);

@@ -114,7 +114,7 @@ pub fn end_as_news(proposal: &mut Observation, state: State, by: Option<&str>, n
     });
 }
 
-/// Sets the labels, and for an alarm or a proposal the annotation that names its Ingestor or remediation.
+/// Sets the labels, and the annotation that names its Ingestor or remediation.
 pub fn identify(observation: &mut Observation, subject: &ObjectMeta) {
     let [name, uid] = [&subject.name, &subject.uid].map(|it| it.as_deref().unwrap_or_default());
     let spec = &observation.spec;
@@ -127,9 +127,9 @@ pub fn identify(observation: &mut Observation, subject: &ObjectMeta) {
     labels.insert(SOURCE_LABEL.to_owned(), source);
     if let Some(id) = id {
         labels.insert(ALERT_ID_LABEL.to_owned(), id);
-        let annotations = observation.annotations_mut();
-        annotations.insert(SUBJECT.to_owned(), format!("{name}/{uid}"));
     }
+    let annotations = observation.annotations_mut();
+    annotations.insert(SUBJECT.to_owned(), format!("{name}/{uid}"));
 }
 
 async fn store(context: &Context, mut new: Observation) -> Result<(), Failure> {

@@ -27,7 +27,7 @@ use base::with_defaults;
 
 pub use self::{
     layers::{ENV_PREFIX, Effective, Invalid, LoadedConfig, Origin, Problem, environment},
-    origins::Origins,
+    origins::{Origins, WebOrigin},
     settings::{
         Admin, ApiServer, CORE_ROLE, CORES_DIR, DEV_ROLE, Engine, Fleet, GATEWAY_ROLE, Gateway,
         Journal, Purge, Ring, Roles, SETTINGS, Setting, Store, Telemetry,

@@ -1,4 +1,4 @@
-//! Parses a setting that lists the origins of APIs.
+//! Parses settings that name origins: a scheme, a host and perhaps a port.
 
 use super::Value;
 
@@ -17,7 +17,10 @@ impl Value for Origins {
     fn set(&mut self, text: &str) -> Result<(), String> {
         let parts = text.split(',').map(str::trim);
         let parts = parts.filter(|part| !part.is_empty());
-        self.0 = parts.map(parse_origin).collect::<Result<_, _>>()?;
+        let origins = parts.map(parse_origin).collect::<Option<_>>();
+        self.0 = origins.ok_or(
+            "each entry must be an origin such as https://git.example.com, without a path, a user or a wildcard",
+        )?;
         Ok(())
     }
 
@@ -26,17 +29,28 @@ impl Value for Origins {
     }
 }
 
-fn parse_origin(text: &str) -> Result<String, String> {
+/// One origin, in the form of [`Origins`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct WebOrigin(pub String);
+
+impl Value for WebOrigin {
+    fn set(&mut self, text: &str) -> Result<(), String> {
+        self.0 = parse_origin(text)
+            .ok_or("must be a URL such as https://zen.example.com, without a path or a user")?;
+        Ok(())
+    }
+
+    fn show(&self) -> String {
+        self.0.clone()
+    }
+}
+
+/// No error may quote a text that this refuses, since it may have a password.
+fn parse_origin(text: &str) -> Option<String> {
     let origin = text.trim_end_matches('/').to_ascii_lowercase();
     let is_in_host = |char: char| char.is_ascii_alphanumeric() || "-.:[]".contains(char);
-    match origin.split_once("://") {
-        Some(("http" | "https", host)) if !host.is_empty() && host.chars().all(is_in_host) => {
-            Ok(origin)
-        }
-        // The text isn't quoted, since it may have a password.
-        _ => Err(
-            "each entry must be an origin such as https://git.example.com, without a path, a user or a wildcard"
-                .to_owned(),
-        ),
-    }
+    let (scheme, host) = origin.split_once("://")?;
+    let is_valid =
+        matches!(scheme, "http" | "https") && !host.is_empty() && host.chars().all(is_in_host);
+    is_valid.then_some(origin)
 }

@@ -12,7 +12,7 @@ use secrecy::SecretString;
 
 use super::{
     Bytes, Config, ENV_PREFIX, HostPorts, LogFormat, Origin, Origins, StoreCompression, StoreMode,
-    SyncMode, Value,
+    SyncMode, Value, WebOrigin,
 };
 use api::limits::BODY_BYTES;
 use base::with_defaults;
@@ -214,6 +214,8 @@ settings! {
         /// Name that begins each title in Slack, Teams and PagerDuty, and each key of an incident. Without it, default
         /// keys begin with a hash of the UID of kube-system
         "cluster-name" GATEWAY "NAME" => cluster_name: Option<String> = None,
+        /// URL of the hosted console, without a path. Messages in Slack, Teams and PagerDuty link to it
+        "ui-url" GATEWAY "URL" => ui_url: Option<WebOrigin> = None,
         /// Networks of proxies whose X-Forwarded-For is trusted, separated by commas
         "trusted-proxies" GATEWAY "CIDRS" => trusted_proxies: Vec<IpNet> = Vec::new(),
         /// Header with the client's certificate. Every trusted proxy must set or remove it

@@ -313,6 +313,22 @@ fn fleet_and_pod_fit_into_the_name_of_a_lease() {
 }
 
 #[test]
+fn the_consoles_url_is_an_origin() {
+    let is_taken = |url: &str| load(&format!("--ui-url={url}")).is_ok();
+    for url in ["https://zen.example.com", "http://127.0.0.1:4180/"] {
+        assert!(is_taken(url), "{url}");
+    }
+    for url in [
+        "zen.test",
+        "https://a.test/zen",
+        "https://u:p@a.test",
+        "https://a.test|b",
+    ] {
+        assert!(!is_taken(url), "{url}");
+    }
+}
+
+#[test]
 fn a_cluster_may_have_its_real_name() {
     let is_taken = |name: &str| load(&format!("--cluster-name={name}")).is_ok();
     for name in ["Production", "prod_eu", "prod.k8s.local", &"x".repeat(100)] {

@@ -3,6 +3,7 @@
 //! Senders write most of the texts, so none may be markup: it could mention a whole channel, or disguise a link. Only
 //! the values of some `details` become links, with a text of their own.
 
+mod console;
 mod links;
 mod proposal;
 mod text;
@@ -64,12 +65,14 @@ const fn severity_label(severity: Severity) -> &'static str {
     }
 }
 
-/// How all messages of a gateway to a chat are written.
+/// How all messages of a gateway to people are written.
 #[derive(Clone, Copy, Debug)]
 pub struct ChatStyle<'a> {
     /// Region of the gateway. Several often share a channel.
     pub region: &'a str,
     pub cluster: Option<&'a str>,
+    /// Origin of the hosted console, to which each Observation gets a link.
+    pub console: Option<&'a str>,
     /// Leaves out all texts of senders, since the chat has refused them.
     pub omits_sender_text: bool,
 }
@@ -102,7 +105,7 @@ impl Entry {
         let mut lines_left = MAX_DETAIL_LINES / count.max(1);
         let max_line_bytes = bytes_left / 2;
         let mut entry = Self {
-            links: spec.as_ref().map(links).unwrap_or_default(),
+            links: links(item, spec.as_ref(), style.console),
             lines: Vec::new(),
             title,
         };
@@ -118,7 +121,10 @@ impl Entry {
             };
             let is_title = TITLE_DETAILS.contains(&name.as_str()) && entry.title.contains(&text);
             let is_copy = spec.as_ref().is_some_and(|spec| repeats_detail(spec, name));
-            let is_link = entry.links.iter().any(|link| link.detail == *name);
+            let is_link = entry
+                .links
+                .iter()
+                .any(|link| link.detail.as_ref() == Some(name));
             if is_title || is_copy || is_link || has_own_lines(name) {
                 continue;
             }
@@ -178,11 +184,15 @@ fn shrink_to_fit(
         let entries = content.items.iter();
         let entries: Vec<_> = entries.map(|item| Entry::new(item, count, style)).collect();
         let json = render(&entries, summarize_omitted(&content));
-        if style.omits_sender_text || json.to_string().len() <= max_bytes {
+        if json.to_string().len() <= max_bytes {
             return json;
         }
-        let has_omitted = content.shrink();
-        style.omits_sender_text = !has_omitted;
+        if !content.shrink() {
+            if style.omits_sender_text {
+                return json;
+            }
+            style.omits_sender_text = true;
+        }
     }
 }
 
@@ -269,13 +279,13 @@ pub fn pager_duty(
     item: &Item,
     routing_key: &str,
     (incident, resolves): (&str, bool),
-    cluster: Option<&str>,
+    style: ChatStyle<'_>,
 ) -> Value {
     let mut spec = item.observation().ok().map(|observation| observation.spec);
     if let Some(spec) = spec.as_mut().filter(|_| item.is_unselected_end()) {
         spec.details.clear();
     }
-    let links = spec.as_ref().map(links).unwrap_or_default();
+    let links = links(item, spec.as_ref(), style.console);
     let links = links.iter();
     let links = links.map(|link| json!({ "href": link.url, "text": link.text }));
     let severity = match item.spec.severity {
@@ -291,7 +301,7 @@ pub fn pager_duty(
         "dedup_key": incident,
         "links": links.collect::<Value>(),
         "payload": {
-            "summary": in_cluster(cluster, title(item, spec.as_ref())),
+            "summary": in_cluster(style.cluster, title(item, spec.as_ref())),
             "source": affected_resource.unwrap_or_else(|| item.namespaced_name()),
             "severity": severity,
             "timestamp": spec.as_ref().map(|spec| spec.detected_at.0.to_string()),
@@ -463,6 +473,7 @@ mod tests {
 
     const STYLE: ChatStyle<'_> = ChatStyle {
         cluster: None,
+        console: None,
         region: DEFAULT_REGION,
         omits_sender_text: false,
     };
@@ -539,7 +550,7 @@ mod tests {
         assert_eq!(link["text"], "runbook (a.test)");
         let last = "2026-01-01T00:00:00Z · team/one";
         assert_eq!(body[4]["inlines"][0]["text"], last);
-        let event = pager_duty(&digest.items[0], "R0", ("key", false), None);
+        let event = pager_duty(&digest.items[0], "R0", ("key", false), STYLE);
         assert_eq!(event["payload"]["summary"], title);
         assert_eq!(event["links"][0]["text"], "runbook (a.test)");
     }
@@ -575,7 +586,7 @@ mod tests {
         }
         let card = teams(&digest(&details, 1), STYLE).to_string();
         assert!(!card.contains("selectAction") && !card.contains("\"TextBlock\""));
-        let event = pager_duty(&item(&details), "R0", ("key", false), None);
+        let event = pager_duty(&item(&details), "R0", ("key", false), STYLE);
         assert_eq!(event["links"], json!([]));
     }
 
@@ -591,7 +602,7 @@ mod tests {
         ] {
             let changes =
                 json!({ "/spec/resource": resource, "/spec/details": { "summary": summary } });
-            let event = pager_duty(&sample_item(changes), "R0", ("key", false), None);
+            let event = pager_duty(&sample_item(changes), "R0", ("key", false), STYLE);
             assert_eq!(
                 event["payload"]["summary"],
                 format!("[high] disk_full: {expected}")
@@ -616,7 +627,7 @@ mod tests {
         let log =
             "\u{1b}[1;31mERROR\u{1b}[0m \u{1b}]0;title\u{7}disk\u{202e}\u{0}\u{9b}\r\nf\u{fc}ll";
         let details = json!({ "message": log, "line": log, "more": { "lines": [log] } });
-        let event = pager_duty(&item(&details), "R0", ("key", false), None);
+        let event = pager_duty(&item(&details), "R0", ("key", false), STYLE);
         let title = "[high] disk_full: ERROR disk f\u{fc}ll (10.0.0.7:9100)";
         assert_eq!(event["payload"]["summary"], title);
         assert_eq!(
@@ -651,7 +662,7 @@ mod tests {
             assert!(link.starts_with(&format!("<{url}|runbook (")), "{link}");
             assert!(!message["blocks"][0].to_string().contains("runbook"));
             assert!(message["unfurl_links"] == false && message["unfurl_media"] == false);
-            let event = pager_duty(&item(&details), "R0", ("key", false), None);
+            let event = pager_duty(&item(&details), "R0", ("key", false), STYLE);
             assert_eq!(event["links"][0]["href"], url);
         }
         let message = slack(&digest(&json!({ "url": long.repeat(2) }), 1), STYLE);
@@ -714,7 +725,7 @@ mod tests {
     fn trigger_and_resolve_share_a_key() {
         let item = item(&json!({ "n": 1 }));
         for (resolves, action) in [(false, "trigger"), (true, "resolve")] {
-            let event = pager_duty(&item, "R0", ("key", resolves), None);
+            let event = pager_duty(&item, "R0", ("key", resolves), STYLE);
             assert_eq!(event["event_action"], action);
             assert_eq!(event["dedup_key"], "key");
             assert_eq!(event["payload"]["severity"], "error");
@@ -763,7 +774,7 @@ mod tests {
     fn pager_duty_gets_no_details_of_an_unselected_end() {
         let end = finding("Fixed", Some(CHANGED_AT)).into_news(false);
         let has_details = |end: &Item| {
-            let event = pager_duty(end, "R0", ("key", true), None);
+            let event = pager_duty(end, "R0", ("key", true), STYLE);
             event.to_string().contains("libc")
         };
         assert!(has_details(&end));
@@ -797,7 +808,7 @@ mod tests {
     #[test]
     fn a_clusters_name_begins_each_title() {
         let (item, cluster) = (sample_item(json!({})), Some("staging"));
-        let page = pager_duty(&item, "R0", ("key", false), cluster);
+        let page = pager_duty(&item, "R0", ("key", false), ChatStyle { cluster, ..STYLE });
         let content = MessageContent {
             items: vec![item],
             ..MessageContent::default()

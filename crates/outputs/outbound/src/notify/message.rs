@@ -85,7 +85,7 @@ impl Target {
                 if let Some(key) = self.incident_key(item) =>
             {
                 let incident = (&*key, self.rules.resolves(item));
-                formats::pager_duty(item, self.secret.expose_secret(), incident, style.cluster)
+                formats::pager_duty(item, self.secret.expose_secret(), incident, style)
             }
             (Some(ReceiverSpec::Teams(_)), _) => formats::teams(content, style),
             (Some(ReceiverSpec::Slack(_)), _) => formats::slack(content, style),

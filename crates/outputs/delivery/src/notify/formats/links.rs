@@ -1,12 +1,16 @@
-//! Finds the links of an Observation: `details` with certain names whose values are URLs.
+//! Finds the links of an Observation: its page in the console, and `details` with certain names whose values are URLs.
 
 use api::ObservationSpec;
 use serde_json::Value;
 use url::Url;
 
-use super::text::{escape_link_url, one_line, truncate};
+use super::{
+    console,
+    text::{escape_link_url, one_line, truncate},
+};
+use crate::notify::Item;
 
-/// Limits for all links of an Observation. Only their URLs count as bytes.
+/// Limits for all links among an Observation's details. Only their URLs count as bytes.
 const MAX_LINKS: usize = 5;
 const MAX_LINK_BYTES: usize = 5_000;
 
@@ -16,14 +20,25 @@ const MAX_URL: usize = 2_600;
 const MAX_LINK_NAME: usize = 60;
 
 pub(super) struct Link {
-    /// Name of the detail that the link is made of.
-    pub(super) detail: String,
+    /// Name of the detail that the link is made of. The link to the console has none.
+    pub(super) detail: Option<String>,
     pub(super) text: String,
     pub(super) url: String,
 }
 
-/// Returns the links of an Observation that fit into a message.
-pub(super) fn links(spec: &ObservationSpec) -> Vec<Link> {
+/// Returns the link to the `console`, if there is one, and then those in `spec`.
+pub(super) fn links(
+    item: &Item,
+    spec: Option<&ObservationSpec>,
+    console: Option<&str>,
+) -> Vec<Link> {
+    let own = console.and_then(|origin| console::link(origin, item));
+    let in_details = spec.map(links_in_details).unwrap_or_default();
+    own.into_iter().chain(in_details).collect()
+}
+
+/// Returns the links among the details that fit into a message.
+fn links_in_details(spec: &ObservationSpec) -> Vec<Link> {
     let mut bytes_left = MAX_LINK_BYTES;
     let fits = |link: &Link| {
         let remaining = bytes_left.checked_sub(link.url.len());
@@ -57,7 +72,7 @@ impl Link {
             && host.bytes().all(is_host_byte)
             && !text.contains(char::is_control);
         is_ordinary.then(|| Self {
-            detail: name.to_owned(),
+            detail: Some(name.to_owned()),
             text: format!(
                 "{} ({})",
                 truncate(&one_line(name), MAX_LINK_NAME),
