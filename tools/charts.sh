@@ -24,12 +24,12 @@ for file in "$root"/crds/*.yaml; do
 done
 
 # Labels of a release would claim that Helm looks after the objects. Those that Kubernetes itself reads stay.
-copy() { # template file
+copy() { # template file [further flags of Helm]
     {
         printf '# Made from charts/zen-fabric/templates/%s by `make charts`; do not edit.\n' "$1"
         "$helm" template zen-fabric "$root/charts/zen-fabric" --namespace zen-system --set drill.enabled=true --set remediation.enabled=true \
             --set teams.enabled=true --set-json 'teams.subjects=[{"kind": "Group", "name": "developers"}]' \
-            --set "gateway.secretNamespaces={team-a}" --set gateway.persistence.onlyCopy=true --show-only "templates/$1" |
+            --set "gateway.secretNamespaces={team-a}" --set gateway.persistence.onlyCopy=true --show-only "templates/$1" "${@:3}" |
             awk 'NR == 1 && /^---$/ { next }
                 /^# Source: / { next }
                 /^  labels:$/ { labels = $0; next }
@@ -47,6 +47,11 @@ copy teams/rbac.yaml rbac/teams.yaml
 copy teams/sessions.yaml admission/sessions.yaml
 copy core/fence.yaml admission/fence.yaml
 copy core/approval.yaml admission/approval.yaml
+# Only the group's name shows in the copies. The chart refuses to render them without the other values.
+ui='ui={"enabled": true, "url": "https://zen.example.com", "groups": {"oncall": {"claims": ["sre"]}},
+    "login": {"issuer": "i", "audience": "a", "keysUrl": "https://login.example.com/keys"}}'
+copy ui/rbac.yaml rbac/ui.yaml --set-json "$ui"
+copy ui/policy.yaml admission/ui.yaml --set-json "$ui"
 # Whoever applies this one names the namespace. Its name differs from the chart's, so that both can be in one.
 copy gateway/secrets.yaml secrets
 sed -e '/^  namespace: /d' -e 's/-secrets-by-chart$/-secrets/' "$out/deploy/secrets" >"$out/deploy/rbac/secrets.yaml"

@@ -28,7 +28,7 @@ fullnameOverride: ""
 
 # Labels for all Pods, and for all other objects but the CRDs and volume claims.
 commonLabels: {}
-# For all Pods. Those of `gateway`, `core` and `jobs` are added, and win.
+# For all Pods. Those of `gateway`, `core`, `ui` and `jobs` are added, and win.
 podLabels: {}
 podAnnotations: {}
 
@@ -68,9 +68,68 @@ teams:
   enabled: false
   # Number of that port in the Pods. The firewalls of many managed clusters already let the API server reach 10250.
   port: 8087
-  # Who may reach that port, as in a RoleBinding, such as [{kind: Group, name: developers}]; required if enabled. What
-  # they see there depends on their roles in each namespace.
+  # Who may reach that port, as in a RoleBinding, such as [{kind: Group, name: developers}]; required if enabled,
+  # unless only the console needs it. What they see there depends on their roles in each namespace.
   subjects: []
+
+# The console for a whole company, behind your login proxy (docs/ui.md). The chart adds a Deployment and a Service, but
+# no Ingress.
+ui:
+  # Whether the chart hosts the console. Needs teams.enabled.
+  enabled: false
+  # Address at which people open the console, on a host of its own and without a path, such as https://zen.example.com;
+  # required if enabled. Whenever it is set, messages in Slack, Teams and PagerDuty link to it.
+  url: ""
+  # Replicas share nothing, and need no sticky sessions.
+  replicas: 1
+  # The signed token (JWT) that the proxy adds to each request. No other header is believed.
+  login:
+    # Header that has the token.
+    header: Authorization
+    # The token's claim `iss`; required if enabled.
+    issuer: ""
+    # The token's claim `aud`; required if enabled. Never use the client id with which people log in to the API server:
+    # the console's Pod could then act there as each of its visitors.
+    audience: ""
+    # HTTPS URL of the keys (JWKS) that sign the tokens; required if enabled.
+    keysUrl: ""
+    # ConfigMap in the release's namespace whose entry ca.crt has further CA certificates for keysUrl.
+    caConfigMap: ""
+    # JSON pointer to the person's name in the token.
+    nameClaim: /email
+    # JSON pointer to the person's groups in the token.
+    groupsClaim: /groups
+    # Let `people` match tokens that lack `email_verified: true`. Set it only if nobody can choose their own address at
+    # the issuer.
+    trustAddresses: false
+  # Who may log in; required if enabled. Each entry becomes the group zen-fabric:ui:NAME, to which teams bind roles
+  # (docs/tenants.md). Its members have one of its `claims` among their groups, or a name among its `people`:
+  #   { oncall: { claims: [sre] }, support: { people: [ann@example.com, "*@support.example.com"] } }
+  groups: {}
+  # HTTP proxy through which keysUrl is reached, such as http://proxy:3128.
+  egressProxy: ""
+  # Both are required if the chart installs network policies.
+  networkPolicy:
+    # NetworkPolicy peers that may reach the console: your login proxy.
+    from: []
+    # Egress rules that lead to keysUrl or egressProxy, each with its ports, such as [{ports: [{port: 443}]}].
+    keys: []
+  service:
+    # For a cloud's load balancer that logs people in.
+    annotations: {}
+  # Overrides `image` for the console.
+  image: {}
+  resources:
+    requests: { cpu: 50m, memory: 128Mi }
+    limits: { memory: 1Gi }
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  # Empty: spread over zones and nodes as far as possible.
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podLabels: {}
+  podAnnotations: {}
 
 gateway:
   # At least 1, and with a store at most 8. Without one, each gateway keeps accepted events on its own volume: run
@@ -295,7 +354,7 @@ core:
   extraVolumes: []
   extraVolumeMounts: []
 
-# A PriorityClass for gateways and cores that have no priorityClassName, so that other Pods make room for them.
+# A PriorityClass for gateways, cores and consoles that have no priorityClassName, so that other Pods make room for them.
 priorityClass:
   create: false
   value: 1000000
@@ -379,7 +438,7 @@ networkPolicy:
   senders: []
   # NetworkPolicy peers that may read metrics. Empty: every Pod of the cluster.
   monitoring: []
-  # Additional egress rules for all Pods, such as for a trace collector.
+  # Additional egress rules for gateways, cores and drills, such as for a trace collector.
   extraEgress: []
   # Egress rules that lead gateways to a store at a private address or on another port than 443, or to the cloud's
   # service that issues its credentials (docs/store.md).

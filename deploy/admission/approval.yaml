@@ -17,6 +17,11 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [zenagentremediations, zenagentremediations/status, remediationrules, remediationrules/status]
   variables:
+    # The hosted console acts as one user, and names the logged-in person in an extra.
+    - name: caller
+      expression: >-
+        request.userInfo.username == 'zen-fabric:ui'
+        ? 'ui:' + request.userInfo.extra['zen.watcher.io/person'][0] : request.userInfo.username
     - name: isRule
       expression: "request.resource.resource == 'remediationrules'"
     - name: isCore
@@ -36,10 +41,10 @@ spec:
   validations:
     - expression: "!(variables.decides || variables.isAutomatic) || variables.mayApprove"
       reason: Forbidden
-      messageExpression: "request.userInfo.username + ' lacks the verb approve on zenagentremediations in the namespace ' + object.metadata.namespace"
-    - expression: "!variables.decides || !has(object.spec.approval) || object.spec.approval.by == request.userInfo.username"
+      messageExpression: "variables.caller + ' lacks the verb approve on zenagentremediations in the namespace ' + object.metadata.namespace"
+    - expression: "!variables.decides || !has(object.spec.approval) || object.spec.approval.by == variables.caller"
       reason: Forbidden
-      messageExpression: "'spec.approval.by must be ' + request.userInfo.username"
+      messageExpression: "'spec.approval.by must be ' + variables.caller"
     - expression: >-
         variables.isRule || variables.isCore
         || (object.spec.?rule == variables.before.?rule && object.spec.?event == variables.before.?event)

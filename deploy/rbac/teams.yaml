@@ -148,6 +148,11 @@ rules:
     resources: [configmaps]
     resourceNames: [zen-fabric-gateways]
     verbs: [get]
+  # While the leader's Lease stands still, statuses may be out of date.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [zen-fabric-leader]
+    verbs: [get]
   - apiGroups: [""]
     resources: [pods/proxy]
     resourceNames:

@@ -2,7 +2,8 @@
 {{- $fixed := ternary 2 $core.replicas (kindIs "invalid" $core.replicas) }}
 {{- $cores := ternary $core.autoscaling.minReplicas $fixed $core.autoscaling.enabled | int }}
 {{- $gateways := include "zen-fabric.fewestGateways" . | default 2 | int }}
-{{- range $role, $replicas := dict "core" $cores "gateway" $gateways }}
+{{- $consoles := ternary (.Values.ui).replicas 0 (not (empty (include "zen-fabric.hasUi" .))) | int }}
+{{- range $role, $replicas := dict "core" $cores "gateway" $gateways "ui" $consoles }}
 {{- if gt $replicas 1 }}
 ---
 # A budget for a single Pod would block every drain. Pods that aren't Ready may always be evicted, or a

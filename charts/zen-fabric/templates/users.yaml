@@ -1,5 +1,6 @@
-{{- if .Values.aggregateClusterRoles }}
 {{- $full := include "zen-fabric.fullname" . }}
+{{- /* The console's groups are bound to the first role by its name. */}}
+{{- if or .Values.aggregateClusterRoles (include "zen-fabric.hasUi" .) }}
 # What these roles have, Kubernetes adds to its own roles view, edit and admin. `edit` has what `view` has, and `admin`
 # has both.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -8,11 +9,15 @@ metadata:
   name: {{ $full }}-view
   labels:
     {{- include "zen-fabric.labels" (list . "users") | nindent 4 }}
+    {{- if .Values.aggregateClusterRoles }}
     rbac.authorization.k8s.io/aggregate-to-view: "true"
+    {{- end }}
 rules:
   - apiGroups: [zen.watcher.io]
     resources: [destinations, ingestors, observations, remediationrules, zenagentremediations]
     verbs: [get, list, watch]
+{{- end }}
+{{- if .Values.aggregateClusterRoles }}
 ---
 # Nobody here creates Observations: they can trigger rules.
 apiVersion: rbac.authorization.k8s.io/v1

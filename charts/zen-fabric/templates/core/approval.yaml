@@ -18,6 +18,7 @@ spec:
         operations: [CREATE, UPDATE]
         resources: [zenagentremediations, zenagentremediations/status, remediationrules, remediationrules/status]
   variables:
+    {{- include "zen-fabric.callerVariable" . | nindent 4 }}
     - name: isRule
       expression: "request.resource.resource == 'remediationrules'"
     - name: isCore
@@ -37,10 +38,10 @@ spec:
   validations:
     - expression: "!(variables.decides || variables.isAutomatic) || variables.mayApprove"
       reason: Forbidden
-      messageExpression: "request.userInfo.username + ' lacks the verb approve on zenagentremediations in the namespace ' + object.metadata.namespace"
-    - expression: "!variables.decides || !has(object.spec.approval) || object.spec.approval.by == request.userInfo.username"
+      messageExpression: "variables.caller + ' lacks the verb approve on zenagentremediations in the namespace ' + object.metadata.namespace"
+    - expression: "!variables.decides || !has(object.spec.approval) || object.spec.approval.by == variables.caller"
       reason: Forbidden
-      messageExpression: "'spec.approval.by must be ' + request.userInfo.username"
+      messageExpression: "'spec.approval.by must be ' + variables.caller"
     - expression: >-
         variables.isRule || variables.isCore
         || (object.spec.?rule == variables.before.?rule && object.spec.?event == variables.before.?event)

@@ -65,6 +65,11 @@ rules:
   - apiGroups: [zen.watcher.io]
     resources: [shardmaps]
     verbs: [get, list, watch]
+  # While the leader's Lease stands still, the console calls statuses unknown.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [{{ .Values.fleet }}-leader]
+    verbs: [get]
   # Whether the region is drained.
   - apiGroups: [""]
     resources: [configmaps]

@@ -104,6 +104,9 @@ spec:
             {{- with .Values.clusterName }}
             - --cluster-name={{ . }}
             {{- end }}
+            {{- with (.Values.ui).url }}
+            - {{ printf "--ui-url=%s" . | quote }}
+            {{- end }}
             {{- with $gateway.purgeWithin }}
             - --journal-purge-within={{ . }}
             {{- end }}

@@ -2,7 +2,7 @@
 {{- define "zen-fabric.hasTeams" -}}
 {{- $teams := .Values.teams -}}
 {{- if $teams.enabled -}}
-{{- if not $teams.subjects -}}
+{{- if not (or $teams.subjects (.Values.ui).enabled) -}}
 {{- fail "teams.subjects is needed with teams.enabled: who may reach the gateways' port for teams, such as [{kind: Group, name: developers}]" -}}
 {{- end -}}
 true

@@ -123,6 +123,11 @@ rules:
     resources: [configmaps]
     resourceNames: [{{ .Values.fleet }}-gateways]
     verbs: [get]
+  # While the leader's Lease stands still, statuses may be out of date.
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [{{ .Values.fleet }}-leader]
+    verbs: [get]
   {{- /* A rule without names would open every port of every Pod. */}}
   {{- with concat $pods $furtherPods }}
   - apiGroups: [""]
@@ -133,6 +138,7 @@ rules:
       {{- end }}
     verbs: [get, create]
   {{- end }}
+{{- if .Values.teams.subjects }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -154,4 +160,5 @@ subjects:
     apiGroup: rbac.authorization.k8s.io
     {{- end }}
   {{- end }}
+{{- end }}
 {{- end }}

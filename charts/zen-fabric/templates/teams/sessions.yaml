@@ -16,24 +16,26 @@ spec:
         apiVersions: ["*"]
         operations: [CREATE]
         resources: [eventsessions]
+  variables:
+    {{- include "zen-fabric.callerVariable" . | nindent 4 }}
   validations:
     # A finalizer would keep a deleted session, and its namespace, for ever.
     - expression: "!has(object.metadata.finalizers) || size(object.metadata.finalizers) == 0"
       reason: Forbidden
       message: a session may have no finalizers
-    - expression: object.spec.user == request.userInfo.username
+    - expression: object.spec.user == variables.caller
       reason: Forbidden
-      messageExpression: "'spec.user must be ' + request.userInfo.username"
+      messageExpression: "'spec.user must be ' + variables.caller"
     - expression: >-
         object.spec.level == 'events' || authorizer.group('zen.watcher.io').resource('ingestors')
         .subresource('payloads').namespace(request.namespace).check('use').allowed()
       reason: Forbidden
-      messageExpression: "request.userInfo.username + ' may not use ingestors/payloads in the namespace ' + request.namespace"
+      messageExpression: "variables.caller + ' may not use ingestors/payloads in the namespace ' + request.namespace"
     - expression: >-
         object.spec.level in ['events', 'payloads'] || authorizer.group('zen.watcher.io').resource('ingestors')
         .subresource(object.spec.level).namespace(request.namespace).check('use').allowed()
       reason: Forbidden
-      messageExpression: "request.userInfo.username + ' may not use ingestors/' + object.spec.level + ' in the namespace ' + request.namespace"
+      messageExpression: "variables.caller + ' may not use ingestors/' + object.spec.level + ' in the namespace ' + request.namespace"
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
