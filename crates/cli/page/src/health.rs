@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use base::time::Clock;
 use kube::Client;
-use resources::health::HealthReport;
+use resources::health::{DetailedReport, HealthReport};
 use tokio::sync::{Notify, watch};
 
 /// Shortest time between two readings. The browser asks twice a second, and each reading lists three kinds.
@@ -38,7 +38,9 @@ impl HealthReader {
         loop {
             self.wanted.notified().await;
             let start = clock.instant();
-            let report = HealthReport::read(&client, clock.now()).await;
+            let report = DetailedReport::read(&client, None, clock.now())
+                .await
+                .health;
             self.latest.send_replace(Reading {
                 report: Some(Arc::new(report)),
                 is_fresh: true,

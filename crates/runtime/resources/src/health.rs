@@ -1,9 +1,13 @@
-//! Lists the Ingestors, Destinations and remediation rules that need attention, for `zen-fabric check` and the page.
+//! Lists the Ingestors, Destinations and remediation rules that need attention, for `zen-fabric check` and the web UI.
 
 mod conditions;
 
-use kube::{Client, Resource, core::ListMeta};
+use kube::{
+    Client, Resource as _,
+    core::{ApiResource, DynamicObject, ListMeta},
+};
 use serde::Deserialize;
+use serde_json::Value;
 
 use self::conditions::Object;
 pub use self::conditions::{HinderedEntry, Level, ObjectProblem, ObjectSummary};
@@ -11,7 +15,7 @@ use api::{Destination, Ingestor, RemediationRule, ingestor::ForwardTotals};
 use base::Millis;
 use ops::kube::{
     call::{self, Call},
-    failure::{Failure, Verb},
+    failure::{Cause, Failure, Verb},
 };
 
 /// Maximum number of problems that a report lists. Each has at most 2 KiB, and all are counted.
@@ -53,20 +57,10 @@ pub struct DetailedReport {
 #[derive(Deserialize)]
 struct Page {
     metadata: ListMeta,
-    items: Vec<Object>,
+    items: Vec<Value>,
 }
 
 impl HealthReport {
-    /// Lists the objects, and judges each by its status.
-    pub async fn read(client: &Client, now: Millis) -> Self {
-        Self::read_in(client, None, now).await
-    }
-
-    /// Like [`HealthReport::read`], for one namespace. `None`: for all.
-    pub async fn read_in(client: &Client, namespace: Option<&str>, now: Millis) -> Self {
-        DetailedReport::read(client, namespace, now).await.health
-    }
-
     /// Returns the number of problems of this level that are counted, but not listed.
     #[must_use]
     pub fn unlisted(&self, level: Level) -> usize {
@@ -94,12 +88,31 @@ impl HealthReport {
 impl DetailedReport {
     /// Lists the objects of one namespace, or with `None` of all, and judges each by its status.
     pub async fn read(client: &Client, namespace: Option<&str>, now: Millis) -> Self {
+        Self::read_with(client, namespace, now, |_, _| {}).await
+    }
+
+    /// Like [`DetailedReport::read`]. `visit` gets the kind and the JSON of each object that the report counts.
+    pub async fn read_with(
+        client: &Client,
+        namespace: Option<&str>,
+        now: Millis,
+        mut visit: impl FnMut(&str, &Value) + Send,
+    ) -> Self {
         let mut report = Self::default();
-        report.add_kind::<Ingestor>(client, namespace, now).await;
-        report.add_kind::<Destination>(client, namespace, now).await;
-        report
-            .add_kind::<RemediationRule>(client, namespace, now)
-            .await;
+        let kinds = [
+            ApiResource::erase::<Ingestor>(&()),
+            ApiResource::erase::<Destination>(&()),
+            ApiResource::erase::<RemediationRule>(&()),
+        ];
+        for kind in kinds {
+            let adding = report.add_kind(client, &kind, namespace, now, &mut visit);
+            // With 404, the kind isn't installed, so it has no objects.
+            if let Err(failure) = adding.await
+                && failure.cause.code() != Some(404)
+            {
+                report.health.unchecked.push((kind.kind, failure));
+            }
+        }
         report
     }
 
@@ -111,47 +124,52 @@ impl DetailedReport {
         self.health.objects.push(summary);
     }
 
-    async fn add_kind<K: Resource<DynamicType = ()>>(
+    fn count(&mut self, kind: &str, object: &Object, now: Millis) {
+        for problem in object.problems(kind, now) {
+            self.health.add(problem);
+        }
+        self.health.object_count += 1;
+        if let Some(own) = object.forwarded() {
+            let sums = self.health.forwarded.get_or_insert_default();
+            sums.sent = sums.sent.saturating_add(own.sent);
+            sums.backlog = sums.backlog.saturating_add(own.backlog);
+        }
+    }
+
+    async fn add_kind(
         &mut self,
         client: &Client,
+        resource: &ApiResource,
         namespace: Option<&str>,
         now: Millis,
-    ) {
-        let (kind, path) = (K::kind(&()), K::url_path(&(), namespace));
-        let list_name = format!(
-            "{} of {}",
-            K::plural(&()),
-            namespace.unwrap_or("all namespaces")
-        );
+        visit: &mut (impl FnMut(&str, &Value) + Send),
+    ) -> Result<(), Failure> {
+        let (kind, path) = (&resource.kind, DynamicObject::url_path(resource, namespace));
+        let scope = namespace.unwrap_or("all namespaces");
+        let list_name = format!("{} of {scope}", resource.plural);
         let (mut next_page, mut room) = (String::new(), MAX_SUMMARIES);
         loop {
             let uri = format!("{path}?limit={PAGE_SIZE}{next_page}");
-            let mut page: Page =
-                match call::send_for(client, Call::new(Verb::List, &list_name, uri)).await {
-                    Ok(page) => page,
-                    // The kind isn't installed, so it has no objects.
-                    Err(failure) if failure.cause.code() == Some(404) => return,
-                    Err(failure) => {
-                        return self.health.unchecked.push((kind.into_owned(), failure));
-                    }
-                };
-            // A drill delays its events on purpose, and judges them itself.
-            page.items.retain(|it| !it.is_from_drill());
-            for problem in page.items.iter().flat_map(|it| it.problems(&kind, now)) {
-                self.health.add(problem);
-            }
-            for object in page.items.iter().take(room) {
-                self.add_summary(&kind, object, now);
-            }
-            self.health.object_count += page.items.len();
-            room = room.saturating_sub(page.items.len());
-            for own in page.items.iter().filter_map(Object::forwarded) {
-                let sums = self.health.forwarded.get_or_insert_default();
-                sums.sent = sums.sent.saturating_add(own.sent);
-                sums.backlog = sums.backlog.saturating_add(own.backlog);
+            let page: Page = call::send_for(client, Call::new(Verb::List, &list_name, uri)).await?;
+            for json in &page.items {
+                let object = Object::deserialize(json).map_err(|error| Failure {
+                    verb: Verb::List,
+                    object: list_name.clone(),
+                    cause: Cause::Garbled(error.to_string()),
+                })?;
+                // A drill delays its events on purpose, and judges them itself.
+                if object.is_from_drill() {
+                    continue;
+                }
+                self.count(kind, &object, now);
+                if room > 0 {
+                    self.add_summary(kind, &object, now);
+                    room -= 1;
+                }
+                visit(kind, json);
             }
             let Some(token) = page.metadata.continue_.filter(|token| !token.is_empty()) else {
-                return;
+                return Ok(());
             };
             let token: String = token.bytes().map(call::percent).collect();
             next_page = format!("&continue={token}");
@@ -163,7 +181,7 @@ impl DetailedReport {
 mod tests {
     use http::{Request, Response};
     use kube::client::Body;
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
@@ -185,7 +203,9 @@ mod tests {
             let body = Body::from(body.to_string().into_bytes());
             Response::builder().status(code).body(body)
         });
-        let report = HealthReport::read(&Client::new(service, "default"), Millis(0)).await;
+        let report = DetailedReport::read(&Client::new(service, "default"), None, Millis(0))
+            .await
+            .health;
         assert_eq!((report.failure_count, report.warning_count), (3, 120));
         assert_eq!(report.problems[2].reason, "WritesHeld");
         let unlisted = [Level::Failure, Level::Warning].map(|level| report.unlisted(level));
@@ -220,7 +240,9 @@ mod tests {
                 json!({ "labels": { "app.kubernetes.io/managed-by": "zen-fabric-drill" } });
             Response::builder().body(Body::from(list.to_string().into_bytes()))
         });
-        let report = HealthReport::read(&Client::new(service, "default"), Millis(0)).await;
+        let report = DetailedReport::read(&Client::new(service, "default"), None, Millis(0))
+            .await
+            .health;
         assert!(report.unchecked.is_empty());
         assert_eq!((report.failure_count, report.object_count), (0, 0));
     }
