@@ -322,10 +322,11 @@ impl Client {
         self.request(Method::GET, &path, None).await
     }
 
-    /// Asks for the last hour's traffic of this client's namespace. `T` has the fields that the caller needs.
-    pub async fn traffic<T: DeserializeOwned>(&self) -> Result<T, Error> {
-        let path = self.team_path("traffic").unwrap_or_default();
-        self.request(Method::GET, &path, None).await
+    /// Asks for the traffic of this client's namespace. `range` is `1h` or `24h`.
+    pub async fn traffic<T: DeserializeOwned>(&self, range: &str) -> Result<T, Error> {
+        let path = self.team_path(&format!("traffic?range={range}"));
+        self.request(Method::GET, &path.unwrap_or_default(), None)
+            .await
     }
 
     /// Waits for the next events of an Ingestor in this client's namespace.

@@ -8,21 +8,22 @@ mod exempt;
 mod grants;
 mod history_size;
 mod incoming;
+pub mod leader;
 mod lost_nodes;
 pub(crate) mod metrics;
-mod missing_journals;
-mod objects;
+pub mod missing_journals;
+pub mod objects;
 mod observation_limit;
 mod open;
 mod orphaned_letters;
 mod processes;
 mod regions;
 mod release;
-mod repeats;
+pub mod repeats;
 mod second_copies;
 mod store;
 mod team;
-mod team_gateways;
+pub mod team_gateways;
 
 use std::{collections::BTreeSet, io, time::Duration};
 
@@ -30,7 +31,11 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, ResourceExt as _, api::ListParams};
 use serde::Serialize;
 
-use self::{orphaned_letters::OrphanedLetters, regions::OtherRegions};
+use self::{
+    leader::{LeaseWatch, MIN_LEASE_TIMEOUT},
+    orphaned_letters::OrphanedLetters,
+    regions::OtherRegions,
+};
 use super::{
     fleet::{Fleet, FleetClient},
     replicas,
@@ -51,9 +56,6 @@ use resources::health::DetailedReport;
 
 /// Interval at which `zen-fabric check` reads the leader's Lease until it is renewed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-/// Shortest time that the leader gets to renew its Lease, whatever `--timeout` says: it does so every 2 s.
-const MIN_LEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The arguments of `zen-fabric check`.
 #[derive(clap::Args, Debug)]
@@ -322,30 +324,10 @@ fn is_trial(leases: &[MemberRecord]) -> bool {
     live.peek().is_some() && live.all(|it| it.build.ends_with(trial::BUILD_SUFFIX))
 }
 
-/// Checks whether the leader is alive: its Lease's `resourceVersion` must change within `timeout`. No clock is
-/// compared.
+/// Checks whether the leader renews its Lease within `timeout`.
 async fn check_leader(fleet_client: &FleetClient, timeout: Duration) -> Result<Finding, Failure> {
-    let Some((holder, first_version)) = fleet_client.leader().await? else {
-        return Ok(Finding::failed(
-            "the fleet has no leader: no core is running, or none can reach the API server",
-        ));
-    };
-    let renewal = async {
-        loop {
-            tokio::time::sleep(POLL_INTERVAL).await;
-            match fleet_client.leader().await {
-                Ok(Some((_, version))) if version == first_version => {}
-                changed => return changed,
-            }
-        }
-    };
-    let leader = tokio::time::timeout(timeout, renewal).await;
-    Ok(match leader.unwrap_or(Ok(None))? {
-        Some((holder, _)) => Finding::passed(format!("{holder} leads")),
-        None => Finding::failed(format!(
-            "the leader {holder} hasn't renewed its Lease for {timeout:?}: check the logs of the cores"
-        )),
-    })
+    let watch = LeaseWatch::default();
+    Ok(watch.test(fleet_client, timeout, &SystemClock).await?)
 }
 
 /// Returns a finding for each unusable limit in the annotations of Namespaces; none if these may not be listed.

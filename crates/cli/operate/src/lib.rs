@@ -22,6 +22,7 @@ pub mod send;
 mod senders;
 pub mod status;
 mod terminal;
+pub mod traffic;
 pub mod ui;
 pub mod verbs;
 

@@ -1,18 +1,16 @@
 //! `zen-fabric status`: shows the gateways, the store and the waiting events, and then the fleet as its cores see it.
 
-mod overview;
-mod survey;
+pub mod overview;
+pub mod survey;
 
 mod keys;
 
 use std::io;
 
-use futures::future::join_all;
 use serde::Serialize;
 
-use self::overview::Overview;
+use self::{overview::Overview, survey::Report};
 use super::{
-    admin_pods,
     fleet::FleetClient,
     replicas,
     terminal::{or_dash, table},
@@ -57,11 +55,8 @@ pub async fn run(
     if names_cluster || !has_data_dir {
         match FleetClient::connect(&args.cluster, args.namespace.as_deref(), None, environment) {
             Ok(fleet) => {
-                let (overview, cores) = tokio::join!(
-                    Box::pin(survey::of_cluster(&fleet)),
-                    ask_pods(&fleet, streams)
-                );
-                return print_all(&overview, cores, args.output, streams);
+                let report = Box::pin(survey::of_cluster(&fleet)).await;
+                return print_all(report, args.output, streams);
             }
             Err(error) if names_cluster => return Err(error.into()),
             // Without a kubeconfig, the missing data directory is the error.
@@ -82,39 +77,12 @@ pub async fn run(
     }
     let cores = cores.map(|answers| answers.into_iter().map(|(_, status)| status).collect());
     let overview = Box::pin(survey::of_processes(&args.replica_flags, environment)).await?;
-    print_all(
-        &overview,
-        cores.map_err(Failure::from),
-        args.output,
-        streams,
-    )
-}
-
-/// Asks the cores of a cluster through its API server. Without their admin tokens, they name no Ingestor.
-async fn ask_pods(fleet: &FleetClient, streams: &mut Streams<'_>) -> Result<Vec<Status>, Failure> {
-    let cores = match admin_pods::list_running(fleet, "core").await {
-        // The API of `dev` has no Pods.
-        Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
-        listed => listed?,
+    let report = Report {
+        overview,
+        cores: survey::merge_cores(cores.map_err(Failure::from)),
+        warnings: Vec::new(),
     };
-    if cores.is_empty() {
-        let namespace = fleet.namespace();
-        return Err(format!("no core runs in the namespace {namespace}: name another with --namespace, or the data directory of `zen-fabric dev` with --data-dir. If {namespace} is a team's namespace, run `zen-fabric check -n {namespace}`").into());
-    }
-    let mut statuses = Vec::new();
-    for answer in join_all(
-        cores
-            .iter()
-            .map(|core| core.get_via_proxy(&fleet.client, "/fleet")),
-    )
-    .await
-    {
-        match answer {
-            Ok(json) => statuses.push(serde_json::from_slice(&json)?),
-            Err(failure) => writeln!(streams.err, "warning: {failure}")?,
-        }
-    }
-    Ok(statuses)
+    print_all(report, args.output, streams)
 }
 
 /// The output of `-o json`.
@@ -127,14 +95,11 @@ struct Combined<'a> {
 }
 
 /// Prints all that is known, and then fails if no core has answered.
-fn print_all(
-    overview: &Overview,
-    cores: Result<Vec<Status>, Failure>,
-    format: Format,
-    streams: &mut Streams<'_>,
-) -> Result<Exit, Failure> {
-    let merged =
-        cores.and_then(|answers| Status::merged(answers).ok_or_else(|| "no core answers".into()));
+fn print_all(report: Report, format: Format, streams: &mut Streams<'_>) -> Result<Exit, Failure> {
+    for warning in &report.warnings {
+        writeln!(streams.err, "warning: {warning}")?;
+    }
+    let (overview, merged) = (&report.overview, report.cores);
     let fleet = merged.as_ref().ok();
     match (format, fleet) {
         // Nothing of a fleet is there, so the namespace or the folder is probably wrong.

@@ -73,7 +73,7 @@ impl Lists {
 
     /// Returns the entry that knows most about a journal. A gateway that was replaced may not have noticed yet, so
     /// only the highest epoch counts.
-    fn best_entry(&self, name: &str) -> Option<(usize, &JournalStatus)> {
+    pub fn best_entry(&self, name: &str) -> Option<(usize, &JournalStatus)> {
         let entries = self.entries().filter(|(_, entry)| entry.name == name);
         entries.max_by_key(|(_, entry)| {
             (

@@ -22,7 +22,7 @@ const RECOMMEND_AFTER: Duration = Duration::from_mins(15);
 const MAX_NAMED: usize = 3;
 
 /// Returns no finding if the statuses can't be read: the check of the fleet says so.
-pub(super) async fn check(client: &Client) -> Vec<Finding> {
+pub async fn check(client: &Client) -> Vec<Finding> {
     let Ok(statuses) = Statuses::read(client).await else {
         return Vec::new();
     };

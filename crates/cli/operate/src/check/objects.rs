@@ -8,12 +8,37 @@ use api::{
     ingestor::{ForwardTotals, forward_reasons::DESTINATION_BEHIND},
 };
 
-/// Returns a failed finding for each object that doesn't work, and notes for warnings and for kinds that the user may
-/// not list. Ingestors in `closed` are left out, since the check of endpoints reports them.
-pub(super) fn judge(detailed: &DetailedReport, closed: &[String]) -> (Vec<Finding>, Vec<String>) {
+/// One thing that `check` says about objects: as a failure, or else as a note.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Remark {
+    pub level: Level,
+    pub about: About,
+    pub text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum About {
+    Object(ObjectProblem),
+    /// The objects for which the report has no room.
+    Unlisted,
+    /// A kind that couldn't be listed.
+    Unchecked(String),
+    /// The `namespace/name` of a suspended Destination.
+    Suspension(String),
+}
+
+/// Returns what is wrong with the objects, each problem once. Ingestors in `closed` are left out, since the check of
+/// endpoints reports them.
+pub fn remarks(detailed: &DetailedReport, closed: &[String]) -> Vec<Remark> {
     let report = &detailed.health;
-    let (mut findings, mut notes) = (Vec::new(), Vec::new());
-    for problem in &report.problems {
+    let is_told_elsewhere = |problem: &ObjectProblem| match problem.level {
+        Level::Failure if problem.kind == "Ingestor" => closed.contains(&problem.name),
+        Level::Failure => is_reported_by_ingestor(problem, detailed, closed),
+        Level::Warning => is_quoted_by_ingestor(problem, detailed),
+    };
+    let mut remarks = Vec::new();
+    let mut add = |level, about, text| remarks.push(Remark { level, about, text });
+    for problem in report.problems.iter().filter(|it| !is_told_elsewhere(it)) {
         let ObjectProblem {
             level,
             kind,
@@ -23,30 +48,53 @@ pub(super) fn judge(detailed: &DetailedReport, closed: &[String]) -> (Vec<Findin
             message,
         } = problem;
         let text = format!("{kind} {name} {summary}: {reason}: {message}");
-        match level {
-            Level::Failure if kind == "Ingestor" && closed.contains(name) => {}
-            Level::Failure if is_reported_by_ingestor(problem, detailed, closed) => {}
-            Level::Failure => findings.push(Finding::failed(text)),
-            Level::Warning if is_quoted_by_ingestor(problem, detailed) => {}
-            Level::Warning => notes.push(text),
-        }
+        add(*level, About::Object(problem.clone()), text);
     }
     let advice =
         "kubectl get ingestors,destinations,remediationrules -A -o wide shows their reasons";
-    if let count @ 1.. = report.unlisted(Level::Failure) {
-        let text = format!("{count} more objects don't work: {advice}");
-        findings.push(Finding::failed(text));
-    }
-    if let count @ 1.. = report.unlisted(Level::Warning) {
-        notes.push(format!("{count} more objects have warnings: {advice}"));
+    for (level, words) in [
+        (Level::Failure, "don't work"),
+        (Level::Warning, "have warnings"),
+    ] {
+        if let count @ 1.. = report.unlisted(level) {
+            let text = format!("{count} more objects {words}: {advice}");
+            add(level, About::Unlisted, text);
+        }
     }
     for (kind, failure) in &report.unchecked {
-        let text = format!("{kind}s weren't checked: {failure}");
         // A missing right is the user's, and no fault of the fleet.
-        if failure.cause.code() == Some(403) {
-            notes.push(text);
+        let is_forbidden = failure.cause.code() == Some(403);
+        let level = if is_forbidden {
+            Level::Warning
         } else {
-            findings.push(Finding::failed(text));
+            Level::Failure
+        };
+        let text = format!("{kind}s weren't checked: {failure}");
+        add(level, About::Unchecked(kind.clone()), text);
+    }
+    remarks
+}
+
+/// Returns a remark for each suspended Destination.
+pub fn suspensions(report: &DetailedReport) -> impl Iterator<Item = Remark> {
+    report.health.objects.iter().filter_map(|object| {
+        Some(Remark {
+            level: Level::Warning,
+            text: suspension_note(object)?,
+            about: About::Suspension(object.name.clone()),
+        })
+    })
+}
+
+/// Returns a failed finding for each object that doesn't work, and notes for warnings and for kinds that the user may
+/// not list.
+pub(super) fn judge(detailed: &DetailedReport, closed: &[String]) -> (Vec<Finding>, Vec<String>) {
+    let report = &detailed.health;
+    let (mut findings, mut notes) = (Vec::new(), Vec::new());
+    for Remark { level, text, .. } in remarks(detailed, closed) {
+        match level {
+            Level::Failure => findings.push(Finding::failed(text)),
+            Level::Warning => notes.push(text),
         }
     }
     if report.failure_count == 0 && report.unchecked.is_empty() {
@@ -64,7 +112,7 @@ pub(super) fn judge(detailed: &DetailedReport, closed: &[String]) -> (Vec<Findin
         );
         findings.push(Finding::passed(text));
     }
-    notes.extend(report.objects.iter().filter_map(suspension_note));
+    notes.extend(suspensions(detailed).map(|it| it.text));
     (findings, notes)
 }
 

@@ -32,7 +32,8 @@ pub(super) async fn notes(client: &Client, namespace: Option<&str>, now: Millis)
     notes
 }
 
-fn note(ingestor: &Value, now: Millis) -> Option<String> {
+/// Returns the note about one Ingestor, if it has dropped a repeat lately.
+pub fn note(ingestor: &Value, now: Millis) -> Option<String> {
     let repeats = DroppedRepeats::deserialize(ingestor.pointer("/status/droppedRepeats")?).ok()?;
     let time: Timestamp = repeats.last_time.parse().ok()?;
     if repeats.count == 0 || now.since(Millis(time.as_millisecond())) >= NOTED_FOR {

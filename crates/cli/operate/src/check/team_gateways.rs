@@ -3,12 +3,11 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::try_join_all;
-use serde::Deserialize;
 
 use super::Finding;
 use crate::{
     journals::{Gateways, Lists, Silent},
-    process::Client,
+    traffic::{Queue, Traffic},
 };
 use admin::history::OBSERVATIONS;
 use command::Failure;
@@ -16,30 +15,6 @@ use resources::health::DetailedReport;
 
 /// Gateways answer from memory, but a journal may be on its way to another one.
 const TIMEOUT: Duration = Duration::from_secs(10);
-
-#[derive(Deserialize)]
-struct Traffic {
-    destinations: Vec<Queue>,
-}
-
-/// The events of one Ingestor for one Destination, or for [`OBSERVATIONS`], in one journal.
-#[derive(Deserialize)]
-struct Queue {
-    name: String,
-    waiting: u64,
-    /// Successful attempts in each minute, the oldest first.
-    sent: Vec<u32>,
-    failed: Vec<u32>,
-}
-
-impl Queue {
-    /// Returns whether events wait, and most attempts have failed in the last minute that had any.
-    fn is_failing(&self) -> bool {
-        let mut minutes = self.sent.iter().zip(&self.failed);
-        let last = minutes.rfind(|(sent, failed)| **sent > 0 || **failed > 0);
-        self.waiting > 0 && last.is_some_and(|(sent, failed)| failed > sent)
-    }
-}
 
 /// Compares what the gateways say now with the statuses in `report`. Fails if one of them can't be asked.
 pub(super) async fn check(
@@ -52,25 +27,27 @@ pub(super) async fn check(
             return Ok::<_, Failure>(outage);
         }
         let journals = gateways.journals(survey, Silent::Fails).await;
-        let answers = try_join_all(journals.clients.iter().map(Client::traffic::<Traffic>)).await?;
+        let clients = journals.clients.iter();
+        let answers = try_join_all(clients.map(|it| it.traffic::<Traffic>("1h"))).await?;
         let queues = answers.into_iter().flat_map(|it| it.destinations);
-        Ok(judge_queues(queues.collect(), report))
+        Ok(judge_queues(&Vec::from_iter(queues), report))
     };
     let answer = tokio::time::timeout(TIMEOUT, Box::pin(asking)).await;
     answer.map_err(|_elapsed| format!("they didn't answer within {TIMEOUT:?}"))?
 }
 
 /// A single gateway without its journal may only be restarting, which costs a team nothing.
-fn judge_store(lists: &Lists) -> Option<Finding> {
+pub fn judge_store(lists: &Lists) -> Option<Finding> {
     let is_down = lists.has_store() && lists.0.iter().flatten().all(|it| !it.available);
     is_down.then(|| Finding::failed(
         "no gateway can use the store, so the events in it wait, and new ones are refused or kept only on a gateway's volume: an administrator's `zen-fabric check` says why",
     ))
 }
 
-fn judge_queues(queues: Vec<Queue>, report: &DetailedReport) -> Finding {
-    let (of_cores, forwarded): (Vec<_>, Vec<_>) =
-        queues.into_iter().partition(|it| it.name == OBSERVATIONS);
+/// Fails if deliveries fail that the statuses in `report` don't show. `queues` have the counts of the last hour.
+pub fn judge_queues(queues: &[Queue], report: &DetailedReport) -> Finding {
+    let (of_cores, forwarded): (Vec<&Queue>, Vec<&Queue>) =
+        queues.iter().partition(|it| it.name == OBSERVATIONS);
     let unprocessed: u64 = of_cores.iter().map(|it| it.waiting).sum();
     let waiting: u64 = forwarded.iter().map(|it| it.waiting).sum();
     let in_statuses = report
@@ -135,10 +112,11 @@ mod tests {
                 waiting: 6,
                 sent: sent.into(),
                 failed: vec![0, 4, 0],
+                ..Queue::default()
             };
             let mut report = DetailedReport::default();
             report.health.forwarded = Some(ForwardTotals { sent: 9, backlog });
-            let Finding { ok, text } = judge_queues(vec![queue], &report);
+            let Finding { ok, text } = judge_queues(&[queue], &report);
             assert!(ok == is_ok && text.contains("6 events wait"), "{text}");
         }
     }

@@ -26,6 +26,28 @@ pub(super) struct GatewayAnswer {
     error: Option<String>,
 }
 
+/// One line of the table of gateways.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GatewayRow {
+    pub name: String,
+    pub state: GatewayState,
+    pub waiting: Option<u64>,
+    pub dead_letters: Option<u64>,
+    pub copies_to: Option<String>,
+    /// Why it isn't ready, or to which Destinations it can't deliver. Empty: all is well.
+    pub remark: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum GatewayState {
+    Ready,
+    /// It responds to a team, which can't learn whether it is ready.
+    Answers,
+    NotReady,
+    NoAnswer,
+}
+
 /// What the overview needs of an Ingestor's status.
 pub(super) struct IngestorReport {
     pub(super) problems: Vec<ObjectProblem>,
@@ -34,12 +56,12 @@ pub(super) struct IngestorReport {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Overview {
+pub struct Overview {
     pub(super) gateways: Vec<GatewayAnswer>,
     /// Events that wait for a core or a Destination. A journal that didn't answer counts with its last known number.
     waiting: u64,
     /// What couldn't be asked, and then what is wrong with Ingestors, the failures first.
-    problems: Vec<String>,
+    pub problems: Vec<String>,
 }
 
 impl GatewayAnswer {
@@ -86,20 +108,39 @@ impl GatewayAnswer {
         self.store()?.second_copies.as_ref()
     }
 
-    fn row(&self) -> [String; 6] {
+    fn row(&self) -> GatewayRow {
         let status = self.status.as_ref();
         let (state, remark) = match status {
-            None => ("NoAnswer", self.error.clone().unwrap_or_default()),
-            Some(it) if !self.is_ready() => ("NotReady", it.waits.join("; ")),
-            Some(it) => ("Ready", describe_failing(&it.failing_destinations)),
+            None => (
+                GatewayState::NoAnswer,
+                self.error.clone().unwrap_or_default(),
+            ),
+            Some(it) if !self.is_ready() => (GatewayState::NotReady, it.waits.join("; ")),
+            Some(it) => (
+                GatewayState::Ready,
+                describe_failing(&it.failing_destinations),
+            ),
         };
-        [
-            self.name.clone(),
-            state.to_owned(),
-            or_dash(self.count()),
-            or_dash(status.map(|it| it.letters)),
-            or_dash(self.copies().map(copies_to)),
+        GatewayRow {
+            name: self.name.clone(),
+            state,
+            waiting: self.count(),
+            dead_letters: status.map(|it| it.letters),
+            copies_to: self.copies().map(copies_to),
             remark,
+        }
+    }
+}
+
+impl GatewayRow {
+    fn into_cells(self) -> [String; 6] {
+        [
+            self.name,
+            format!("{:?}", self.state),
+            or_dash(self.waiting),
+            or_dash(self.dead_letters),
+            or_dash(self.copies_to),
+            self.remark,
         ]
     }
 }
@@ -177,53 +218,61 @@ impl Overview {
         }
     }
 
-    fn describe_store(&self) -> String {
-        if self.gateways.iter().all(|it| it.status.is_none()) {
-            return "unknown, since no gateway answers".to_owned();
-        }
-        let stores: Vec<_> = self
-            .gateways
-            .iter()
-            .filter_map(GatewayAnswer::store)
-            .collect();
-        if stores.is_empty() {
-            return "none: events are on the gateways' volumes".to_owned();
-        }
-        let mut parts = vec![match stores.iter().filter(|it| !it.available).count() {
-            0 => "is available".to_owned(),
-            count => format!("can't be used by {count} of {} gateways", stores.len()),
-        }];
-        parts.extend(stores.iter().find_map(|it| it.problem.clone()));
-        let lists = Lists(stores.iter().copied().cloned().map(Some).collect());
-        parts.extend(lists.unserved(Asked::Some));
-        if let count @ 1.. = stores.iter().map(|it| it.local_waiting).sum::<u64>() {
-            parts.push(format!("{count} events are in local journals"));
-        }
-        parts.join("; ")
+    pub fn gateway_rows(&self) -> Vec<GatewayRow> {
+        self.gateways.iter().map(GatewayAnswer::row).collect()
     }
+
+    /// Returns what each gateway that answers knows about the store.
+    pub fn store_lists(&self) -> Lists {
+        Lists(self.gateways.iter().map(|it| it.store().cloned()).collect())
+    }
+
+    pub fn describe_waiting(&self) -> String {
+        let (gateways, waiting) = (&self.gateways, self.waiting);
+        if gateways.is_empty() || gateways.iter().any(|it| it.status.is_none()) {
+            format!("{waiting} events are known; gateways that didn't answer may have more")
+        } else {
+            format!("{waiting} events")
+        }
+    }
+
+    pub fn describe_store(&self) -> String {
+        let has_answer = self.gateways.iter().any(|it| it.status.is_some());
+        describe_store(has_answer.then(|| self.store_lists()).as_ref())
+    }
+}
+
+/// Sums up what the gateways say about the store. `None`: no gateway answers.
+pub fn describe_store(lists: Option<&Lists>) -> String {
+    let Some(lists) = lists else {
+        return "unknown, since no gateway answers".to_owned();
+    };
+    let stores: Vec<_> = lists.0.iter().flatten().collect();
+    if stores.is_empty() {
+        return "none: events are on the gateways' volumes".to_owned();
+    }
+    let mut parts = vec![match stores.iter().filter(|it| !it.available).count() {
+        0 => "is available".to_owned(),
+        count => format!("can't be used by {count} of {} gateways", stores.len()),
+    }];
+    parts.extend(stores.iter().find_map(|it| it.problem.clone()));
+    parts.extend(lists.unserved(Asked::Some));
+    if let count @ 1.. = stores.iter().map(|it| it.local_waiting).sum::<u64>() {
+        parts.push(format!("{count} events are in local journals"));
+    }
+    parts.join("; ")
 }
 
 impl fmt::Display for Overview {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            gateways,
-            waiting,
-            problems,
-        } = self;
+        let (gateways, problems) = (&self.gateways, &self.problems);
         let ready = gateways.iter().filter(|it| it.is_ready()).count();
         match gateways.len() {
             0 => writeln!(f, "gateways  none found")?,
             count => writeln!(f, "gateways  {ready} of {count} are ready")?,
         }
         writeln!(f, "store     {}", self.describe_store())?;
-        if gateways.is_empty() || gateways.iter().any(|it| it.status.is_none()) {
-            writeln!(
-                f,
-                "waiting   {waiting} events are known; gateways that didn't answer may have more"
-            )?;
-        } else {
-            writeln!(f, "waiting   {waiting} events")?;
-        }
+        writeln!(f, "waiting   {}", self.describe_waiting())?;
         let stores: Vec<_> = gateways.iter().map(GatewayAnswer::store).collect();
         f.write_str(&super::keys::describe(&stores))?;
         for problem in problems.iter().take(MAX_PRINTED) {
@@ -244,7 +293,7 @@ impl fmt::Display for Overview {
             write!(
                 f,
                 "\n{}",
-                table(head, gateways.iter().map(GatewayAnswer::row))
+                table(head, gateways.iter().map(|it| it.row().into_cells()))
             )?;
         }
         Ok(())
@@ -328,7 +377,7 @@ gw-0     Ready  30       0             -
         ] {
             let copies = json!({ "state": "Made", "peers": peers });
             let store = json!({ "available": true, "localWaiting": 0, "journals": [], "secondCopies": copies });
-            assert_eq!(gateway(store).row()[4], expected);
+            assert_eq!(gateway(store).row().into_cells()[4], expected);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Asks the gateways and reads the Ingestors for `zen-fabric status`. What doesn't answer becomes part of the result.
+//! Asks the gateways and cores, and reads the Ingestors for `zen-fabric status`. What doesn't answer becomes part of the result.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::{
     fleet::{FleetClient, list_ingestors},
     replicas::ReplicaFlags,
 };
-use admin::gateway::Status;
+use admin::{fleet, gateway::Status};
 use api::ingestor::Waiting;
 use base::time::{Clock as _, SystemClock};
 use command::{
@@ -26,9 +26,65 @@ use resources::health::ObjectProblem;
 /// The processes' answers must not wait long for an API server that is down.
 const LIST_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) async fn of_cluster(fleet: &FleetClient) -> Overview {
-    let (gateways, ingestors) = tokio::join!(ask_pods(fleet), read_ingestors(&fleet.client));
-    Overview::new(gateways.map_err(|failure| failure.in_one_line()), ingestors)
+/// All that `zen-fabric status` shows.
+#[derive(Debug)]
+pub struct Report {
+    pub overview: Overview,
+    /// The fleet as its cores see it, or why none has answered.
+    pub cores: Result<fleet::Status, Failure>,
+    /// Why single cores haven't answered.
+    pub warnings: Vec<String>,
+}
+
+/// Asks the Pods of a cluster through its API server.
+pub async fn of_cluster(fleet: &FleetClient) -> Report {
+    let mut warnings = Vec::new();
+    let (gateways, ingestors, cores) = tokio::join!(
+        ask_pods(fleet),
+        read_ingestors(&fleet.client),
+        ask_cores(fleet, &mut warnings)
+    );
+    Report {
+        overview: Overview::new(gateways.map_err(|failure| failure.in_one_line()), ingestors),
+        cores: merge_cores(cores),
+        warnings,
+    }
+}
+
+pub(super) fn merge_cores(
+    answers: Result<Vec<fleet::Status>, Failure>,
+) -> Result<fleet::Status, Failure> {
+    fleet::Status::merged(answers?).ok_or_else(|| "no core answers".into())
+}
+
+/// Asks the cores of a cluster through its API server. Without their admin tokens, they name no Ingestor.
+async fn ask_cores(
+    fleet: &FleetClient,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<fleet::Status>, Failure> {
+    let cores = match admin_pods::list_running(fleet, "core").await {
+        // The API of `dev` has no Pods.
+        Err(failure) if failure.cause.code() == Some(404) => Vec::new(),
+        listed => listed?,
+    };
+    if cores.is_empty() {
+        let namespace = fleet.namespace();
+        return Err(format!("no core runs in the namespace {namespace}: name another with --namespace, or the data directory of `zen-fabric dev` with --data-dir. If {namespace} is a team's namespace, run `zen-fabric check -n {namespace}`").into());
+    }
+    let mut statuses = Vec::new();
+    for answer in join_all(
+        cores
+            .iter()
+            .map(|core| core.get_via_proxy(&fleet.client, "/fleet")),
+    )
+    .await
+    {
+        match answer {
+            Ok(json) => statuses.push(serde_json::from_slice(&json)?),
+            Err(failure) => warnings.push(failure.to_string()),
+        }
+    }
+    Ok(statuses)
 }
 
 /// Asks the processes that the flags name. Ingestors are read only from an API server that surely is theirs.
@@ -136,7 +192,7 @@ mod tests {
             };
             std::future::ready(Ok((code, json!({ "items": items }).to_string())))
         });
-        let text = of_cluster(&fleet).await.to_string();
+        let text = of_cluster(&fleet).await.overview.to_string();
         for words in [
             "gateways  0 of 2 are ready",
             "store     unknown",
