@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc};
 use super::{ingress::JournalPort, stored::MountedStore};
 use config::Config;
 use region::ring::Ring;
-use remote::server::journals::FleetKnowledge;
+use remote::server::journals::{FleetKnowledge, Neighbour};
 
 pub(super) fn tell_cores(
     config: &Config,
@@ -18,16 +18,21 @@ pub(super) fn tell_cores(
     let stored = stored.map(|it| Arc::downgrade(&it.journals));
     let own_ring = ring.cloned();
     port.journals.tell(Box::new(move || {
+        let ring = own_ring.as_deref();
+        // Read first, so that a gateway that goes just now is among them or among the departed.
+        let neighbours = ring.map(Ring::neighbours).unwrap_or_default();
         let in_store = stored.as_ref().map(|journals| {
             let journals = journals.upgrade();
-            journals.map(|it| it.journal_names()).unwrap_or_default()
+            let (names, complete_at) = journals.map(|it| it.journal_names()).unwrap_or_default();
+            let departed = ring.zip(complete_at).map(|(it, at)| it.departed_since(at));
+            let names = with_journals_of(departed.unwrap_or_default(), names, &neighbours);
+            (names, complete_at.is_some())
         });
         let (stored_journals, knows_all_stored) = in_store.unwrap_or((Vec::new(), true));
-        let ring = own_ring.as_deref();
         FleetKnowledge {
             name: name.clone(),
             process: ring.map_or(0, Ring::process),
-            neighbours: ring.map(Ring::neighbours).unwrap_or_default(),
+            neighbours,
             stored_journals,
             knows_all_stored,
         }
@@ -35,4 +40,19 @@ pub(super) fn tell_cores(
     if let Some((ring, address)) = ring.zip(port.address.parse::<SocketAddr>().ok()) {
         ring.announce_journal_port(address.port());
     }
+}
+
+/// Adds the journals of gateways that have gone since the last look at the store: each may have created its own, and
+/// taken events. One that is back speaks for itself.
+fn with_journals_of(
+    departed: Vec<String>,
+    mut names: Vec<String>,
+    neighbours: &[Neighbour],
+) -> Vec<String> {
+    for name in departed {
+        if !names.contains(&name) && neighbours.iter().all(|it| it.name != name) {
+            names.push(name);
+        }
+    }
+    names
 }

@@ -21,6 +21,7 @@ mod batches;
 mod body;
 mod connection;
 mod copy;
+mod departures;
 mod dialer;
 mod event;
 mod keepers;
@@ -172,6 +173,8 @@ pub struct Ring {
     clock: Arc<dyn Clock>,
     tasks: Tasks,
     roster: Mutex<Roster>,
+    /// Locked after `roster` and a peer's state.
+    departures: Mutex<departures::Departures>,
     members: ArcSwap<Members>,
     outgoing_bytes: FairPool,
     member_count: IntGauge,
@@ -251,6 +254,7 @@ impl Ring {
                 own: host.membership(),
                 peers: BTreeMap::new(),
             }),
+            departures: Mutex::default(),
             members: ArcSwap::default(),
             outgoing_bytes: FairPool::new(MAX_PENDING_BYTES),
             member_count: Registrar(registry).gauge("gateway_ring_members", help)?,

@@ -242,8 +242,8 @@ impl StoredJournals {
         &self.recovery
     }
 
-    /// Returns the names of the journals that are known to be in the store, and whether those are all.
-    pub fn journal_names(&self) -> (Vec<String>, bool) {
+    /// Returns the names of the journals that are known to be in the store, and the time at which those were all.
+    pub fn journal_names(&self) -> (Vec<String>, Option<Instant>) {
         let keeper = self.keeper.get();
         keeper.map(Keeper::journal_names).unwrap_or_default()
     }

@@ -65,7 +65,8 @@ struct View {
     /// What would refuse a start now.
     objection: Option<String>,
     has_held_own: bool,
-    has_read_heads: bool,
+    /// `journals` has each that was created before this time. `None`: no round has read all heads yet.
+    complete_at: Option<Instant>,
     /// True if no read of the last round has failed.
     are_heads_current: bool,
     /// Open from an attempt to read the own journal's head until one succeeds.
@@ -181,16 +182,16 @@ impl Keeper {
         self.0.had_own_cache
     }
 
-    /// Returns the names of the journals that are known to exist, and whether those are all.
-    pub fn journal_names(&self) -> (Vec<String>, bool) {
+    /// Returns the names of the journals that are known to exist, and the time at which those were all, if ever.
+    pub fn journal_names(&self) -> (Vec<String>, Option<Instant>) {
         let view = self.0.view.lock();
         let journals = view.journals.iter();
         let existing = journals.filter(|(_, it)| it.sighting.is_some() || it.tenure().is_some());
         let mut names: Vec<_> = existing.map(|(name, _)| name.clone()).collect();
-        if !view.has_read_heads && self.0.had_own_cache {
+        if view.complete_at.is_none() && self.0.had_own_cache {
             names.push(self.0.context.settings.own_journal.clone());
         }
-        (names, view.has_read_heads)
+        (names, view.complete_at)
     }
 
     pub fn is_bucket_versioned(&self) -> bool {
@@ -259,7 +260,7 @@ impl Shared {
             own.has_failed() || own.tenure().is_some_and(|it| it.lease.is_stalled())
         };
         let own = view.journals.get(&self.context.settings.own_journal);
-        view.has_read_heads
+        view.complete_at.is_some()
             && view.objection.is_none()
             && !own.is_some_and(is_troubled)
             && self.twin_problem(view).is_none()

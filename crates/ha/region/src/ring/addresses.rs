@@ -4,6 +4,7 @@ use std::{
     collections::BTreeSet,
     net::{SocketAddr, UdpSocket},
     sync::Arc,
+    time::Instant,
 };
 
 use super::{Peer, Ring};
@@ -33,6 +34,11 @@ impl Ring {
         let roster = self.roster.lock();
         let peers = roster.peers.values();
         peers.filter_map(|peer| peer.as_neighbour(self)).collect()
+    }
+
+    /// Returns the names of the gateways that have stopped answering at `time` or later. Some may be back.
+    pub fn departed_since(&self, time: Instant) -> Vec<String> {
+        self.departures.lock().since(time)
     }
 
     /// Returns how the gateway at `peer` can probe this one. `None`: there is no route to it.

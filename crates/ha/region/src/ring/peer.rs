@@ -180,7 +180,7 @@ impl Peer {
         loop {
             if let Err(error) = self.probe_until_silent(ring).await {
                 self.permits.lock().note_failure();
-                self.disconnect(&describe_failure(&error));
+                self.disconnect(ring, &describe_failure(&error));
             }
             ring.update_members();
             sleep(PROBE_INTERVAL).await;
@@ -253,17 +253,21 @@ impl Peer {
         ring.tasks.spawn("ring stream", async move {
             if let Some(status) = lost.run_until_cancelled(receiving).await {
                 lost.cancel();
-                peer.disconnect(status.message());
+                peer.disconnect(&members, status.message());
                 members.update_members();
             }
         });
         Ok((Arc::new(connection), answer))
     }
 
-    fn disconnect(&self, why: &str) {
+    fn disconnect(&self, ring: &Ring, why: &str) {
         let mut state = self.state.lock();
         if let Ok(connection) = &state.connection {
             connection.lost.cancel();
+            if state.last_answer.process != ring.process {
+                let name = printable(&state.last_answer.name);
+                ring.departures.lock().note(name, ring.clock.instant());
+            }
         }
         state.connection = Err(format!("it doesn't answer: {why}"));
         state.was_disconnected = true;
@@ -336,7 +340,7 @@ impl Peer {
             Ok(Err(status)) => {
                 // A connection that was given up already may have a successor.
                 if !lost.is_cancelled() {
-                    self.disconnect(status.message());
+                    self.disconnect(ring, status.message());
                 }
                 OwnerOutcome::Unreachable("the connection broke".to_owned())
             }

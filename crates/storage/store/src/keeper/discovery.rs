@@ -28,6 +28,8 @@ pub(super) struct Discovery {
     pub(super) names: BTreeSet<String>,
     listed_at: Instant,
     looked_at: Instant,
+    /// `names` has each journal that was created before this time.
+    pub(super) complete_at: Instant,
     /// What [`JOINED`] had at the last look.
     joined: Option<Bytes>,
     owed_listings: u8,
@@ -35,12 +37,14 @@ pub(super) struct Discovery {
 
 impl Discovery {
     pub(super) async fn start(context: &Context) -> Self {
+        let began_at = context.now();
         let heads = context.client.list(HEADS).await;
         Self {
             names: journal_names(context, &heads),
             heads,
             listed_at: context.now(),
             looked_at: context.now(),
+            complete_at: began_at,
             joined: None,
             owed_listings: 0,
         }
@@ -53,7 +57,8 @@ impl Discovery {
 
     /// Looks for new journals if that is due. `needs_listing`: the caller waits for [`Discovery::is_fresh`].
     pub(super) async fn update(&mut self, context: &Context, needs_listing: bool) {
-        if context.now() < self.looked_at + LOOK_EVERY {
+        let began_at = context.now();
+        if began_at < self.looked_at + LOOK_EVERY {
             return;
         }
         let joined = context.client.try_get(JOINED).await;
@@ -72,6 +77,9 @@ impl Discovery {
             };
             (self.heads, self.listed_at) = (heads, context.now());
             self.owed_listings = self.owed_listings.saturating_sub(1);
+        }
+        if self.owed_listings == 0 {
+            self.complete_at = began_at;
         }
         (self.names, self.looked_at) = (journal_names(context, &self.heads), context.now());
     }

@@ -58,6 +58,9 @@ impl Shared {
         loop {
             discovery.update(context, lacks_head).await;
             let round = self.read_heads(&discovery.names).await;
+            if round.is_complete {
+                self.view.lock().complete_at = Some(discovery.complete_at);
+            }
             lacks_head = round.lacks_own || !round.headless.is_empty();
             let objection = self.note_objection(&round);
             let is_starting = !self.view.lock().has_held_own && !settings.is_retired;
@@ -168,7 +171,6 @@ impl Shared {
         };
         let mut view = self.view.lock();
         view.journals.retain(is_known);
-        view.has_read_heads |= round.is_complete;
         view.are_heads_current = round.is_complete;
         round
     }
