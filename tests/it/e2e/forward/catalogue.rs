@@ -85,7 +85,9 @@ async fn compare(shop: &Shop, name: &str, recipe: &Value, key: &str, service: &R
         "history list --ingestor shop/{name} --payloads {}",
         shop.data_dir_flag()
     );
-    let export = zen_fabric(&list).await.ok();
+    // A search waits only two seconds for the history's files.
+    let listed = async || Some(zen_fabric(&list).await.ok()).filter(|it| !it.is_empty());
+    let export = found("the history has the event", listed).await;
     let kept: Value = serde_json::from_str(&export).unwrap();
     assert_eq!(kept["type"], SAMPLES[name]["type"], "{name}");
     let send = format!(
