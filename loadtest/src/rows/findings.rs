@@ -72,10 +72,10 @@ pub(super) async fn create_reports(rig: &Rig, count: u64) -> Result<()> {
     Ok(())
 }
 
-/// Returns the resident bytes of all cores together, since any of them may own the Ingestor.
+/// Returns the anonymous memory of all cores together, since any of them may own the Ingestor.
 pub(super) fn memory_of_cores(rig: &Rig) -> u64 {
     let cores = rig.node.children().into_iter();
-    cores.map(|core| memory_of(core).current).sum()
+    cores.map(|core| memory_of(core).anonymous).sum()
 }
 
 async fn get(rig: &Rig, query: &str) -> Result<String> {

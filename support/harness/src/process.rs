@@ -271,6 +271,8 @@ pub fn cpu_of(process: u32) -> f64 {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Memory {
     pub current: u64,
+    /// The part of `current` without the program's own file, whose pages the kernel takes back at any time.
+    pub anonymous: u64,
     pub peak: u64,
 }
 
@@ -281,6 +283,7 @@ pub fn memory_of(process: u32) -> Memory {
     let bytes = |name| bytes_of_field(&text, name);
     Memory {
         current: bytes("VmRSS:"),
+        anonymous: bytes("RssAnon:"),
         peak: bytes("VmHWM:"),
     }
 }
