@@ -18,6 +18,7 @@ pub use command::{Environment, Exit, Failure, Streams};
 use self::serve::{core, dev, gateway};
 use crate::roles;
 use ::config::{LoadedConfig, Roles};
+use console::ui;
 use drill::check;
 use manifests::{contract, crd, migrate, validate, verify};
 use operate::{
@@ -26,7 +27,7 @@ use operate::{
         self,
         Action::{Drain, Undrain},
     },
-    events, history, init, listen, page, recover, region, ring, send, status, ui,
+    events, history, init, listen, page, recover, region, ring, send, status,
     verbs::{change, describe, erase, get, suspend},
 };
 use ops::escaped::Escaped;

@@ -11,6 +11,7 @@
 
 mod base;
 mod clock;
+mod console;
 pub mod core;
 pub mod dev;
 mod error;

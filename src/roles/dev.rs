@@ -21,12 +21,14 @@ use tracing::warn;
 use self::{api::ApiServer, children::ChildInfo, cores::Cores, hints::Hints, receiver::Receiver};
 use super::{
     base::ProcessContext,
+    console,
     error::Error,
     gateway_status::StatusReporter,
     ingress::{self, AdminTokens, Ingress},
     process, regions,
     stored::{self, MountedStore, Neighbours},
 };
+use ::console::own::Role;
 use admin::token::Token;
 use base::tasks::Tasks;
 use config::{Bytes, Config, LoadedConfig};
@@ -141,9 +143,7 @@ async fn start(
     gate.open();
     let regions = regions::open_dev(config, &base).await?;
     let gateway = gateway.among(&config.fleet.region, regions.clone());
-    let mut ingress = Ingress::start(gateway, journals, api.client.clone(), config, &base).await?;
-    let flags = page::ui::cluster_flags(api.only_file(), api.trial_context());
-    ingress.cluster_flags = Some(flags);
+    let ingress = Ingress::start(gateway, journals, api.client.clone(), config, &base).await?;
     let ingress = Arc::new(ingress);
     let choice = store.as_ref().map(|store| &store.choice);
     let (cores, journal_port) = Cores::start(loaded, &base, &api, &ingress, choice).await?;
@@ -164,7 +164,13 @@ async fn start(
         regions::serve(config, regions, &ingress, client, &base).await?;
     let routes = stored::admin_routes(stored.as_deref(), &ingress, &tokens, config);
     let reporter = StatusReporter::new(config, &ingress, stored.clone(), &base);
+    let role = Role::Dev {
+        admin_token: tokens.admin.clone(),
+        cluster: api.selection.clone(),
+    };
+    let console = console::routes(role, (&ingress, stored.as_deref()), &tokens, config, &base)?;
     let routes = routes
+        .merge(console)
         .merge(admin::gateway::open(Arc::new(reporter)))
         .merge(region_routes)
         .merge(cores.routes(tokens.admin));

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{
     base::ProcessContext,
-    clock,
+    clock, console,
     error::Error,
     history_limit::{self, LimitSource},
     ingress::{self, AdminTokens, Ingress},
@@ -16,6 +16,7 @@ use super::{
     stored::{self, MountedStore, Neighbours},
     teams,
 };
+use ::console::own::Role;
 use admin::{retire::Retiring as _, token::Token};
 use config::{Config, LoadedConfig};
 use journal::port::Log as _;
@@ -161,7 +162,11 @@ async fn start(
         Arc::<GatewayRetirement>::clone(&retirement),
         tokens.admin.clone(),
     );
+    let name = config.pod_name();
+    let parts = (&*ingress, stored.as_deref());
+    let console = console::routes(Role::Gateway { name }, parts, &tokens, config, &base)?;
     let routes = stored::admin_routes(stored.as_deref(), &ingress, &tokens, config)
+        .merge(console)
         .merge(retire)
         .merge(status_routes)
         .merge(ring.map(ring::routes).unwrap_or_default())

@@ -38,11 +38,7 @@ pub(super) struct Ingress {
     pub(super) open_sends: Arc<OpenSends>,
     /// Owner of each bucket, which the web page shows.
     pub(super) fleet_view: Arc<page::Fleet>,
-    /// Statuses of Ingestors, Destinations and rules, which the web page shows.
-    pub(super) health: Arc<page::HealthReader>,
     pub(super) client: Client,
-    /// Set in `dev`, where `client` is the user's own: the flags with which commands reach the same cluster.
-    pub(super) cluster_flags: Option<Vec<String>>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) tasks: Tasks,
 }
@@ -141,10 +137,6 @@ impl Ingress {
     ) -> Result<Self, Error> {
         let left_store = left_store::note_start(config, &base.registry)?;
         let tasks = Tasks::new();
-        let health = Arc::<page::HealthReader>::default();
-        let (reader, own_client, clock) =
-            (Arc::clone(&health), client.clone(), Arc::clone(&base.clock));
-        let reading = async move { reader.run(own_client, clock).await };
         let final_marks = FinalMarks::open(
             &config.journal_dir(),
             Arc::clone(&base.clock),
@@ -160,7 +152,6 @@ impl Ingress {
             tasks: &tasks,
         };
         let gateway = Gateway::serve(prepared, surroundings).await?;
-        tasks.spawn_until_stopped("page health", reading);
         let local = journals.serve_local(&gateway, &tasks)?;
         Ok(Self {
             open_sends: Arc::new(OpenSends::new(gateway.sender())),
@@ -170,9 +161,7 @@ impl Ingress {
             local,
             final_marks,
             fleet_view: Arc::new(page::Fleet::new(left_store)),
-            health,
             client,
-            cluster_flags: None,
             clock: Arc::clone(&base.clock),
             tasks,
         })

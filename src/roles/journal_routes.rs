@@ -9,11 +9,9 @@ use super::{
     map::BucketOwners,
     open_sends::OpenSends,
 };
-use admin::{journals::StoreSource, token};
 use base::time::Clock;
 use journal::wal::Wal;
 use lifecycle::ServedJournal;
-use ops::admin_port::loopback;
 use remote::server::Served;
 use reports::Local;
 
@@ -84,36 +82,9 @@ impl JournalRoutes {
         Served::new(limit, source, owners, registry, &self.journal.tasks)
     }
 
-    /// Returns the admin port's routes for the dead letters, the history and the web page. `store` tells the page
-    /// which other journals to ask.
-    pub(super) fn routes(
-        &self,
-        ingress: &Ingress,
-        tokens: &AdminTokens,
-        store: Option<StoreSource>,
-    ) -> Router {
+    /// Returns the admin port's routes for the dead letters, the history and the questions of teams.
+    pub(super) fn routes(&self, ingress: &Ingress, tokens: &AdminTokens) -> Router {
         let (token, page_token) = (tokens.admin.clone(), tokens.page.clone());
-        let server = Arc::new(page::PageServer {
-            journal: Arc::<Wal>::clone(&self.journal.wal),
-            recent: self.journal.handle.recent(),
-            history: self.journal.handle.history(),
-            fleet: Arc::clone(&ingress.fleet_view),
-            health: Arc::clone(&ingress.health),
-            clock: Arc::clone(&ingress.clock),
-            gateway_name: self.journal.name.clone(),
-            store,
-            state: page::ServerState::default(),
-        });
-        let page_routes = page::routes(Arc::clone(&server));
-        let viewer = page::ui::Viewer {
-            context: Box::new(move || server.context()),
-            namespaces: None,
-            cluster_flags: ingress.cluster_flags.clone(),
-            client: ingress.client.clone(),
-            clock: Arc::clone(&ingress.clock),
-        };
-        let auth_layer = middleware::from_fn_with_state(page_token.clone(), token::guard);
-        let files = page::static_files().layer(middleware::from_fn(loopback::require_loopback));
         let team_routes = self.team_server.admin_routes(
             token.clone(),
             page_token.clone(),
@@ -125,8 +96,6 @@ impl JournalRoutes {
         history::dead_letters::routes(self.journal.dead_letters(), token)
             .merge(history.unwrap_or_default())
             .merge(team_routes)
-            .merge(page_routes.merge(viewer.routes()).layer(auth_layer))
-            .merge(files)
             .layer(middleware::map_response(page::add_security_headers))
     }
 }

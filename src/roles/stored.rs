@@ -99,7 +99,7 @@ impl Ports for GatewayPorts {
         }
         let listing = journal_port.journals.add(listed);
 
-        let admin_routes = routes.routes(ingress, tokens, None);
+        let admin_routes = routes.routes(ingress, tokens);
         let mut mounts = vec![self.admin_routers.mount(name, admin_routes)];
         if let Some(sessions) = sessions {
             let teams_routes = routes.team_server.teams_routes(Arc::clone(sessions));
@@ -212,8 +212,7 @@ pub(super) fn admin_routes(
     tokens: &AdminTokens,
     config: &Config,
 ) -> Router {
-    let status = stored.map(MountedStore::status_source);
-    let routes = ingress.local_routes.routes(ingress, tokens, status);
+    let routes = ingress.local_routes.routes(ingress, tokens);
     let of_stored = stored.map(|stored| {
         let (client, fleet) = (ingress.client.clone(), &config.fleet);
         let announcements = recovery::Announcements::new(client, &fleet.namespace, &fleet.name);

@@ -24,6 +24,7 @@ mod clean;
 mod cli;
 mod command;
 mod common;
+mod console;
 mod contracts;
 mod crds;
 mod dependencies;

@@ -104,6 +104,14 @@ impl Failure {
         lines.map(str::trim).collect::<Vec<_>>().join(" ")
     }
 
+    /// Returns the first error of this type among the failure and its causes.
+    #[must_use]
+    pub fn find<E: Error + 'static>(&self) -> Option<&E> {
+        let first: &(dyn Error + 'static) = &*self.error;
+        let mut chain = std::iter::successors(Some(first), |it| (*it).source());
+        chain.find_map(|it| it.downcast_ref())
+    }
+
     /// Returns whether the API server has refused the user's credentials.
     #[must_use]
     pub fn is_unauthorized(&self) -> bool {

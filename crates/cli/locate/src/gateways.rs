@@ -189,13 +189,8 @@ impl GatewayFlags {
             let why = format!("--namespace: {namespace:?} is not the name of a namespace");
             return Err(Failure::usage(why));
         }
-        if names_gateway && names_cluster {
-            return Err(Failure::usage(
-                "--data-dir and --admin-url name one gateway: remove them, or --context and --kubeconfig",
-            ));
-        }
-        if let Some(data_dir) = self.local_data_dir(environment)? {
-            return self.connect_to_local(&data_dir);
+        if let Some(transport) = self.local_transport(environment)? {
+            return Ok(self.gateways([transport], None));
         }
         self.connect_to_teams_ports(namespace, levels, environment)
             .await
@@ -278,10 +273,28 @@ impl GatewayFlags {
         }
     }
 
+    /// Returns the way to the process of [`Self::local_data_dir`].
+    pub(crate) fn local_transport(
+        &self,
+        environment: &Environment,
+    ) -> Result<Option<Transport>, Failure> {
+        if (self.data_dir.is_some() || self.admin_url.is_some()) && self.cluster.names_cluster() {
+            return Err(Failure::usage(
+                "--data-dir and --admin-url name one gateway: remove them, or --context and --kubeconfig",
+            ));
+        }
+        let data_dir = self.local_data_dir(environment)?;
+        data_dir.map(|it| self.transport_of(&it)).transpose()
+    }
+
     fn connect_to_local(&self, data_dir: &Path) -> Result<Gateways, Failure> {
+        Ok(self.gateways([self.transport_of(data_dir)?], None))
+    }
+
+    fn transport_of(&self, data_dir: &Path) -> Result<Transport, Failure> {
         match Transport::of_data_dir(data_dir, self.admin_url.as_deref()) {
             Err(source) if !data_dir.exists() => Err(NoDataDir { source }.into()),
-            transport => Ok(self.gateways([transport?], None)),
+            transport => Ok(transport?),
         }
     }
 

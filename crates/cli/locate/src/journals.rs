@@ -63,6 +63,7 @@ pub struct Survey {
     missing_debug_implementations,
     reason = "a client of Kubernetes has none"
 )]
+#[derive(Clone)]
 pub struct Journals {
     /// A client for each, the stored ones first.
     pub clients: Vec<Client>,

@@ -8,6 +8,7 @@
 
 pub mod admin_pods;
 pub mod fleet;
+pub mod following;
 pub mod gateway_views;
 pub mod gateways;
 pub mod http;

@@ -99,7 +99,7 @@ impl Error {
 }
 
 /// Asks about one journal.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Client {
     /// The way to the gateway of a local journal. For another journal, it only tells how gateways are reached.
     transport: Arc<Transport>,
@@ -115,7 +115,7 @@ pub struct Client {
 }
 
 /// Where a client's requests go.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub enum Journal {
     Local,
     Stored(StoredJournal),
@@ -169,6 +169,15 @@ impl Client {
         match self.journal_name {
             Some(_) => "journal",
             None => "gateway",
+        }
+    }
+
+    /// Returns why requests will fail, as far as that is known without asking.
+    pub fn known_problem(&self) -> Option<String> {
+        match &self.journal {
+            Journal::Local => self.transport.teams_port()?.silence(),
+            Journal::Stored(journal) => journal.known_problem(),
+            Journal::Missing(why) => Some(why.clone()),
         }
     }
 

@@ -161,6 +161,12 @@ impl Session {
         Ok(current.insert(self.create().await?).clone())
     }
 
+    /// Makes the next request create a session, unless another has already replaced the one with this secret.
+    pub(crate) async fn discard(&self, refused: &Secret) {
+        let mut current = self.current.lock().await;
+        current.take_if(|it| it.text.expose_secret() == refused.text.expose_secret());
+    }
+
     async fn create(&self) -> Result<Secret, Error> {
         let mut random = [0_u8; 32];
         let filled = SysRng.try_fill_bytes(&mut random);

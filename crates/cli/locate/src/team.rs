@@ -1,10 +1,11 @@
 //! Connects the commands that run until they are stopped, `listen` and `ui`, to one namespace at all gateways.
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use futures::{StreamExt as _, TryStreamExt as _, future::join_all, stream};
+use futures::future::join_all;
 
 use crate::{
+    following::Way,
     gateways::GatewayFlags,
     journals::{self, Gateways, Silent},
     namespace::Namespace,
@@ -12,18 +13,15 @@ use crate::{
     session::Levels,
     teams_port::TeamsPort,
 };
-use api::session::Level;
 use command::{
     Environment, Failure, Streams,
     connection::ClusterFlags,
     dev_cluster::{TrialCluster, embedded_api_flags},
 };
+use wire::FleetNames;
 
 /// Interval at which each gateway is asked whether it is there.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-
-/// Number of namespaces in which the user's permissions are looked up at once.
-const PARALLEL_CONNECTS: usize = 16;
 
 /// Namespace in which `zen-fabric dev` has its sample Ingestor.
 const SAMPLE_NAMESPACE: &str = "demo";
@@ -72,6 +70,23 @@ impl TeamFlags {
         Ok((Namespace { name, api }, cluster))
     }
 
+    /// Returns the way to the gateways of what [`Self::locate`] has found. It asks none.
+    pub fn way(
+        &self,
+        namespace: &Namespace,
+        fleet: &FleetNames,
+        environment: &Environment,
+    ) -> Result<Way, Failure> {
+        let flags = GatewayFlags::of_team(self, Some(&namespace.name));
+        Ok(match flags.local_transport(environment)? {
+            Some(transport) => Way::AdminPort(Arc::new(transport)),
+            None => Way::TeamsPorts {
+                api: namespace.api.clone(),
+                fleet: fleet.clone(),
+            },
+        })
+    }
+
     /// Warns if the data directory in this folder answers, although kubectl would ask a cluster.
     pub fn warn_if_dev_answers(
         &self,
@@ -118,42 +133,6 @@ impl Team {
             gateways,
             api,
         })
-    }
-
-    /// Returns the teams of other namespaces, at the same gateways.
-    pub async fn beside(
-        &self,
-        namespaces: &[String],
-        levels: Levels,
-    ) -> Result<Vec<Self>, Failure> {
-        if namespaces.is_empty() {
-            return Ok(Vec::new());
-        }
-        let survey = self.gateways.survey().await;
-        let connect = async |namespace: &String| {
-            let gateways = self.gateways.for_namespace(namespace, levels).await?;
-            Ok(Self {
-                namespace: namespace.clone(),
-                api: self.api.clone(),
-                journals: gateways
-                    .journals(survey.clone(), Silent::IsAskedAgain)
-                    .await
-                    .clients,
-                gateways,
-            })
-        };
-        stream::iter(namespaces)
-            .map(connect)
-            .buffered(PARALLEL_CONNECTS)
-            .try_collect()
-            .await
-    }
-
-    /// Returns the user's name and level. The admin token of `zen-fabric dev` has the highest.
-    pub fn user(&self) -> (String, Level) {
-        let session = self.ports().next().map(|port| &port.session.spec);
-        let admin = || ("Administrator".to_owned(), Level::Resend);
-        session.map_or_else(admin, |spec| (spec.user.clone(), spec.level))
     }
 
     fn ports(&self) -> impl Iterator<Item = &TeamsPort> {

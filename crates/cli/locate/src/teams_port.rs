@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use crate::{
     fleet::FleetClient,
+    following::PATIENCE,
     http::{ANSWER_LIMIT, TIMEOUT},
     session::{Levels, Secret, Session},
 };
@@ -42,6 +43,22 @@ const BUSY_PATIENCE: Duration = Duration::from_secs(5);
 /// Pause before a refused request is repeated. A watch mostly lags by less.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// Time after which a followed gateway that hasn't answered a request is asked for a sign of life, again and again.
+const PROBE_AFTER: Duration = Duration::from_millis(250);
+
+/// Age below which a refused session isn't replaced. A gateway whose watch lags wouldn't know the next one either.
+const REPLACE_AFTER: Duration = Duration::from_secs(5);
+
+/// The ends of the routes that a follower may call and that change a journal.
+const CHANGES: [&str; 4] = ["/resend", "/replay", "/retry", "/cancel"];
+
+/// The fleet has no port for teams, or none for this user.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "cannot find the gateways: {0}. Name another release with --fleet-namespace and ZEN_FABRIC_FLEET"
+)]
+pub(crate) struct NoPort(String);
+
 /// The port for teams of one gateway.
 pub struct TeamsPort {
     pub pod: String,
@@ -50,6 +67,8 @@ pub struct TeamsPort {
     port: u16,
     /// Why the gateway didn't answer its last check. It gets no request until it passes another.
     silence: Arc<Mutex<Option<String>>>,
+    /// True for a server that asks again and again: it gives a silent gateway up soon, and replaces a refused session.
+    is_followed: bool,
 }
 
 impl fmt::Debug for TeamsPort {
@@ -74,6 +93,7 @@ pub async fn connect(
             fleet: fleet.names.clone(),
             port,
             silence: Arc::default(),
+            is_followed: false,
         };
         gateway.check().await;
         gateway
@@ -84,8 +104,27 @@ pub async fn connect(
     Ok(ports)
 }
 
+/// Returns the ports of what [`read_gateways`] has found, for one lookup of a follower.
+pub(crate) fn followed(
+    (pods, port): (Vec<String>, u16),
+    fleet: &FleetNames,
+    session: &Arc<Session>,
+) -> impl Iterator<Item = TeamsPort> {
+    pods.into_iter().map(move |pod| TeamsPort {
+        pod,
+        session: Arc::clone(session),
+        fleet: fleet.clone(),
+        port,
+        silence: Arc::default(),
+        is_followed: true,
+    })
+}
+
 /// Returns the names of the gateways' Pods, which teams may not list, and the number of their port.
-async fn read_gateways(client: &Client, fleet: &FleetNames) -> Result<(Vec<String>, u16), Failure> {
+pub(crate) async fn read_gateways(
+    client: &Client,
+    fleet: &FleetNames,
+) -> Result<(Vec<String>, u16), Failure> {
     let (namespace, name) = (&fleet.namespace, format!("{}-gateways", fleet.release));
     let object = format!("ConfigMap {namespace}/{name}");
     let uri = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
@@ -98,10 +137,7 @@ async fn read_gateways(client: &Client, fleet: &FleetNames) -> Result<(Vec<Strin
             } else {
                 format!("there is no {object}. The chart needs teams.enabled")
             };
-            return Err(format!(
-                "cannot find the gateways: {why}. Name another release with --fleet-namespace and ZEN_FABRIC_FLEET"
-            )
-            .into());
+            return Err(NoPort(why).into());
         }
         result => result?,
     };
@@ -137,19 +173,42 @@ impl TeamsPort {
             fleet: self.fleet.clone(),
             port: self.port,
             silence: Arc::clone(&self.silence),
+            is_followed: self.is_followed,
         }
     }
 
-    /// Finds out whether the gateway answers. That it refuses the request is proof enough.
+    /// Finds out whether the gateway answers.
     pub async fn check(&self) {
-        let probing = timeout(PROBE_TIMEOUT, self.send(&Method::GET, "/v1", "", None));
+        let answer = self.probe(PROBE_TIMEOUT).await;
+        *self.silence.lock() = answer.err();
+    }
+
+    pub(crate) fn silence(&self) -> Option<String> {
+        self.silence.lock().clone()
+    }
+
+    /// Asks for a sign of life. That the gateway refuses the request is proof enough.
+    async fn probe(&self, limit: Duration) -> Result<(), String> {
+        let probing = timeout(limit, self.send(&Method::GET, "/v1", "", None));
         let answer = probing.await.unwrap_or_else(|_elapsed| {
             Err(format!(
-                "it doesn't answer within {PROBE_TIMEOUT:?}. If its Pod runs, a firewall, a NetworkPolicy or a service mesh may keep the API server from its port {}: see the chart's teams.port and networkPolicy.apiServerPeers",
+                "it doesn't answer within {limit:?}. If its Pod runs, a firewall, a NetworkPolicy or a service mesh may keep the API server from its port {}: see the chart's teams.port and networkPolicy.apiServerPeers",
                 self.port
             ))
         });
-        *self.silence.lock() = answer.err();
+        answer.map(drop)
+    }
+
+    /// Waits until the gateway gives no sign of life, and returns why. One that works on a long search gives them.
+    async fn until_silent(&self) -> String {
+        let mut pause = PROBE_AFTER;
+        loop {
+            tokio::time::sleep(pause).await;
+            if let Err(why) = self.probe(PATIENCE).await {
+                return self.silence.lock().insert(why).clone();
+            }
+            pause = PATIENCE;
+        }
     }
 
     /// Returns whether the API server says that the gateway's Pod doesn't exist.
@@ -171,18 +230,26 @@ impl TeamsPort {
         path: &str,
         json: &str,
     ) -> Result<(StatusCode, Bytes), String> {
-        let silence = self.silence.lock().clone();
-        if let Some(why) = silence {
+        if let Some(why) = self.silence() {
             return Err(why);
         }
         let route = path.split('?').next().unwrap_or_default();
+        let is_change = CHANGES.iter().any(|it| route.ends_with(it));
+        // A change is worth waiting for, since only its answer says what was done.
+        let gives_up_early = self.is_followed && !is_change;
+        let mut may_replace_session = self.is_followed;
         let sends_events = route.ends_with("/resend") || route.ends_with("/replay");
         let gives_up_at = SystemClock.instant() + BUSY_PATIENCE;
         loop {
             let secret = self.session.secret().await;
             let secret = secret.map_err(|error| Failure::from(error).in_one_line())?;
             let is_new = secret.age() < WATCH_LAG;
-            let answer = timeout(TIMEOUT, self.send(method, path, json, Some(&secret))).await;
+            let sending = timeout(TIMEOUT, self.send(method, path, json, Some(&secret)));
+            let answer = tokio::select! {
+                biased;
+                answer = sending => answer,
+                why = Box::pin(self.until_silent()), if gives_up_early => return Err(why),
+            };
             let answer =
                 answer.unwrap_or_else(|_| Err(format!("it doesn't answer within {TIMEOUT:?}")));
             let (status, body) = match answer {
@@ -193,6 +260,11 @@ impl TeamsPort {
                 }
                 answer => answer?,
             };
+            let is_stale = status == StatusCode::UNAUTHORIZED && secret.age() >= REPLACE_AFTER;
+            if is_stale && std::mem::take(&mut may_replace_session) {
+                self.session.discard(&secret).await;
+                continue;
+            }
             let is_early = status == StatusCode::UNAUTHORIZED && is_new;
             let is_busy =
                 status == StatusCode::TOO_MANY_REQUESTS && SystemClock.instant() < gives_up_at;
@@ -288,6 +360,7 @@ mod tests {
             },
             port: 8087,
             silence: Default::default(),
+            is_followed: false,
         };
         let answer = port.exchange(&Method::POST, "/resend", "{}").await;
         let used = statuses.len() - left.lock().unwrap().len();

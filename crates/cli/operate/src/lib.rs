@@ -23,7 +23,6 @@ mod senders;
 pub mod status;
 mod terminal;
 pub mod traffic;
-pub mod ui;
 pub mod verbs;
 
 use locate::{

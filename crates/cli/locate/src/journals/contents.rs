@@ -16,7 +16,7 @@ pub(super) struct Contents {
 }
 
 /// A journal that has accepted events of an Ingestor with a history. No status says whether they have expired.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct History {
     /// As `namespace/name`.
     pub ingestor: String,

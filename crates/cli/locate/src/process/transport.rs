@@ -42,6 +42,14 @@ impl Transport {
         })
     }
 
+    pub fn of_admin_port(token: Token, url: String) -> Result<Self, client::TrustError> {
+        Ok(Self::Http {
+            http: Box::new(client::Client::for_admin_ports()?),
+            access: (token, url).into(),
+            data_dir: None,
+        })
+    }
+
     /// Keeps it usable for a long command: it notices if its gateway is silent, or back with a new token.
     pub async fn refresh(&self) {
         match self {

@@ -1,0 +1,22 @@
+//! Serves the web UI for `zen-fabric ui`, `dev` and gateways. `web/` has what runs in the browser.
+//!
+//! ```text
+//!  browser ─▶ guard ─▶ caller ─▶ a view's route ─▶ the commands' code ─┬─▶ API server
+//!                                       │                              └─▶ gateways
+//!                                       └─▶ answer: rows, their age, and what they lack
+//! ```
+//!
+//! The scripts only show. Each filter, verb and judgement is that of a command.
+
+#![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
+
+pub mod answer;
+pub mod caller;
+mod files;
+mod guards;
+mod kept;
+mod me;
+pub mod own;
+pub mod pasted;
+mod routes;
+pub mod ui;
