@@ -1,0 +1,32 @@
+// The views, in the order of the navigation. A view's `name` is the one that address.js gives to its paths.
+
+// import: problems
+
+// import: events
+
+// import: findings
+
+// import: changes
+
+/**
+ * @typedef {object} ViewEntry
+ * @property {string} name
+ * @property {string} title
+ * @property {string} icon
+ * @property {boolean} [isGlobal] It belongs to no namespace.
+ * @property {import('./vendor/preact.js').ComponentType<import('./frame.js').ViewProps>} [component]
+ */
+
+/** @type {ViewEntry[]} */
+export const VIEWS = [
+  { name: 'problems', title: 'Problems', icon: 'inbox', isGlobal: true },
+  { name: 'fleet', title: 'Fleet', icon: 'fleet', isGlobal: true },
+  { name: 'overview', title: 'Overview', icon: 'chart' },
+  //
+  { name: 'events', title: 'Events', icon: 'list' },
+  //
+  { name: 'observations', title: 'Observations', icon: 'eye' },
+  { name: 'remediations', title: 'Remediations', icon: 'shield' },
+  //
+  { name: 'mapping', title: 'Mapping', icon: 'code' },
+];
