@@ -373,24 +373,31 @@ pub fn answer_of<T>(
     exit: &mut Exit,
     streams: &mut Streams<'_>,
 ) -> Result<Option<T>, Failure> {
-    let result = result.map_err(process::Error::with_upgrade_advice);
-    match (result, client.name()) {
-        (Ok(answer), _) => Ok(Some(answer)),
+    let error = match result {
+        Ok(answer) => return Ok(Some(answer)),
+        Err(error) => error,
+    };
+    let (source, why) = why_left_out(client, error)?;
+    writeln!(streams.err, "error: {source} is left out: {why}")?;
+    *exit = Exit::Failure;
+    Ok(None)
+}
+
+/// Names a journal that has failed, and says why. It is an error if the other journals can't make up for it.
+pub fn why_left_out(client: &Client, error: process::Error) -> Result<(String, String), Failure> {
+    match (error.with_upgrade_advice(), client.name()) {
         // Only `history` leaves a check to the gateways, and all would say the same.
         (
-            Err(process::Error::Refused {
+            process::Error::Refused {
                 status: StatusCode::BAD_REQUEST,
                 detail,
-            }),
+            },
             _,
         ) => Err(Failure::usage(detail)),
-        (Err(error), None) => Err(failure_of_only_gateway(error, client.namespace())),
-        (Err(error), Some(name)) => {
-            let noun = client.noun();
-            let why = Failure::from(error).in_one_line();
-            writeln!(streams.err, "error: {noun} {name} is left out: {why}")?;
-            *exit = Exit::Failure;
-            Ok(None)
-        }
+        (error, None) => Err(failure_of_only_gateway(error, client.namespace())),
+        (error, Some(name)) => Ok((
+            format!("{} {name}", client.noun()),
+            Failure::from(error).in_one_line(),
+        )),
     }
 }

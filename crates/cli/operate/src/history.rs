@@ -5,19 +5,20 @@ mod list;
 pub(crate) mod notes;
 pub(crate) mod regions;
 pub(crate) mod resend;
-mod time;
+pub(crate) mod time;
 
 use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use jiff::Timestamp;
 
-use self::time::{Time, parse_time};
 use crate::{
     gateways::{GatewayFlags, answer_of},
     journals::Journals,
+    note::Note,
     process::Client,
     session::Levels,
+    verbs::EventFlags,
 };
 use admin::{
     history::{Outcome, Selection, parse_run_name},
@@ -27,9 +28,6 @@ use admin::{
 use api::session::Level;
 use base::time::{Clock as _, SystemClock};
 use command::{Environment, Exit, Failure, Streams, output::Format};
-
-/// Time by which this machine's clock may be behind the one that a user has read a time from.
-const CLOCK_TOLERANCE: Duration = Duration::from_mins(5);
 
 /// The arguments of `zen-fabric history`.
 #[derive(clap::Args, Debug)]
@@ -130,23 +128,6 @@ struct FilterFlags {
     outcome: Option<Outcome>,
 }
 
-/// Flags that choose events by their time and content.
-#[derive(clap::Args, Debug)]
-pub(crate) struct EventFlags {
-    /// Only events accepted at or after this time: 2h or 1w ago, `today`, `14:00`, `yesterday 14:00`, or `2026-03-01 14:00`, which is UTC without an offset
-    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
-    since: Option<Time>,
-    /// Only events accepted before this time
-    #[arg(long, value_name = "TIME", value_parser = parse_time, allow_hyphen_values = true)]
-    until: Option<Time>,
-    /// Only events for which this CEL over `body`, `headers` and `query` is true
-    #[arg(long = "where", value_name = "CEL")]
-    condition: Option<String>,
-    /// Only events with this text in their body, query, event id, request id or webhook-id, or as a header's whole value
-    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
-    contains: Option<String>,
-}
-
 fn parse_ingestor(text: &str) -> Result<String, &'static str> {
     let is_complete = text.splitn(2, '/').all(|part| !part.is_empty());
     is_complete
@@ -176,47 +157,6 @@ impl FilterFlags {
             ingestor: gateways.qualified("--ingestor", &self.ingestor)?,
             outcome: self.outcome,
             ..selection
-        })
-    }
-}
-
-impl EventFlags {
-    /// Returns the selection with fixed times, so that each call and each gateway gets the same.
-    pub(crate) fn selection(&self, streams: &mut Streams<'_>) -> Result<Selection, Failure> {
-        let now = Timestamp::from_millisecond(SystemClock.now().0)?;
-        for (flag, time) in [("--since", self.since), ("--until", self.until)] {
-            if let Some(time) = time.filter(|time| time.assumes_utc()) {
-                let at = time.at(now);
-                writeln!(
-                    streams.err,
-                    "note: {flag} is taken as UTC, {at}. For another zone, write a time with an offset such as +01:00"
-                )?;
-            }
-        }
-        let [since, until] = [self.since, self.until].map(|time| time.map(|time| time.at(now)));
-        if let Some(since) = since.filter(|since| *since > now + CLOCK_TOLERANCE) {
-            return Err(Failure::usage(format!(
-                "--since is {since}, which is in the future: it is {now:.0} now"
-            )));
-        }
-        if let Some((since, until)) = since.zip(until).filter(|(since, until)| since >= until) {
-            return Err(Failure::usage(format!(
-                "--since is {since}, which isn't before --until, {until}"
-            )));
-        }
-        let contains = self.contains.as_deref().map(trimmed);
-        if contains != self.contains.as_deref() {
-            writeln!(
-                streams.err,
-                "note: --contains is taken without the white space and invisible marks at its ends"
-            )?;
-        }
-        Ok(Selection {
-            since,
-            until,
-            condition: self.condition.clone(),
-            contains: contains.map(str::to_owned),
-            ..Selection::default()
         })
     }
 }
@@ -281,7 +221,7 @@ async fn clients_for(
     journals: Journals,
     streams: &mut Streams<'_>,
 ) -> Result<Vec<Client>, Failure> {
-    note_skipped_journals(ingestor, &journals, streams)?;
+    Note::print_all(&skipped_journals(ingestor, &journals), streams)?;
     if let Some(note) = regions::note(ingestor, &journals).await {
         writeln!(streams.err, "note: {note}")?;
     }
@@ -289,20 +229,15 @@ async fn clients_for(
 }
 
 /// Names the skipped journals that may have events of `ingestor`.
-pub(crate) fn note_skipped_journals(
-    ingestor: &str,
-    journals: &Journals,
-    streams: &mut Streams<'_>,
-) -> Result<(), Failure> {
+pub(crate) fn skipped_journals(ingestor: &str, journals: &Journals) -> Vec<Note> {
     let skipped = journals.skipped_histories.iter();
-    for history in skipped.filter(|history| history.ingestor == ingestor) {
-        writeln!(
-            streams.err,
-            "note: journal {} is left out, since its gateway is absent. It has accepted events of {ingestor}, which its volume has until their keepFor is over",
-            history.journal
-        )?;
-    }
-    Ok(())
+    let note = |journal: &str| {
+        Note::Remark(format!(
+            "journal {journal} is left out, since its gateway is absent. It has accepted events of {ingestor}, which its volume has until their keepFor is over"
+        ))
+    };
+    let own = skipped.filter(|history| history.ingestor == ingestor);
+    own.map(|history| note(&history.journal)).collect()
 }
 
 async fn erase(

@@ -14,6 +14,7 @@ pub mod events;
 pub mod history;
 pub mod init;
 pub mod listen;
+mod note;
 pub mod page;
 pub mod recover;
 pub mod region;

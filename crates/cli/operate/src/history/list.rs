@@ -55,17 +55,15 @@ impl<'a> Merged<'a> {
                     break;
                 };
                 let cursor = answer.progress.next;
-                self.notes.add(
-                    client,
-                    &request.selection.ingestor,
-                    answer.progress,
-                    streams,
-                )?;
+                self.notes
+                    .add(client, &request.selection.ingestor, answer.progress);
+                self.notes.print(streams)?;
                 *fetched = answer.events.into();
                 *next = cursor.map(|_| SearchRequest { cursor, ..request });
             }
         }
-        self.notes.print(self.since, streams)?;
+        self.notes.summarize(self.since);
+        self.notes.print(streams)?;
         let fetched = self.sources.iter_mut().map(|source| &mut source.fetched);
         let newest = fetched.max_by_key(|events| events.front().map(|event| event.accepted_at));
         Ok(newest.and_then(VecDeque::pop_front))
@@ -115,7 +113,8 @@ pub(super) async fn list(
         }
         count += 1;
     }
-    events.notes.print_failures(streams)?;
+    events.notes.summarize_failures();
+    events.notes.print(streams)?;
     if events.may_have_more() {
         writeln!(
             streams.err,
@@ -125,7 +124,8 @@ pub(super) async fn list(
         if !is_json {
             writeln!(streams.out, "No events.")?;
         }
-        events.notes.explain_empty_result(events.since, streams)?;
+        events.notes.explain_empty_result(events.since);
+        events.notes.print(streams)?;
     }
     Ok(events.exit)
 }

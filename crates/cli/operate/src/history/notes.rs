@@ -1,4 +1,4 @@
-//! Tells the user what a gateway's answers lack.
+//! Collects what a gateway's answers lack.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,7 +7,12 @@ use std::{
 
 use jiff::Timestamp;
 
-use crate::{events::one_line, process::Client, terminal::count_events};
+use crate::{
+    events::one_line,
+    note::{Field, Note},
+    process::Client,
+    terminal::count_events,
+};
 use admin::history::Progress;
 use command::Streams;
 
@@ -17,8 +22,10 @@ const MAX_NAMES: usize = 3;
 /// What was noticed in the answers of all gateways. One note stands for all that say the same.
 #[derive(Debug, Default)]
 pub(crate) struct Notes {
-    /// The lines that were printed.
-    told: BTreeSet<String>,
+    /// The notes that haven't been taken yet, in their order.
+    pending: Vec<Note>,
+    /// Those that are said only once, and have been queued.
+    told: BTreeSet<Note>,
     /// True if a file lacks events, or a history `is_late`.
     pub(crate) has_gaps: bool,
     /// True if a history hadn't caught up with its journal.
@@ -50,14 +57,20 @@ fn list(names: &BTreeSet<String>) -> String {
 }
 
 impl Notes {
-    /// Prints the warnings of an answer that are new, and keeps its notes for [`Self::print`].
-    pub(crate) fn add(
-        &mut self,
-        client: &Client,
-        ingestor: &str,
-        progress: Progress,
-        streams: &mut Streams<'_>,
-    ) -> io::Result<()> {
+    pub(crate) fn push(&mut self, note: Note) {
+        self.pending.push(note);
+    }
+
+    pub(crate) fn take(&mut self) -> Vec<Note> {
+        std::mem::take(&mut self.pending)
+    }
+
+    pub(crate) fn print(&mut self, streams: &mut Streams<'_>) -> io::Result<()> {
+        Note::print_all(&self.take(), streams)
+    }
+
+    /// Queues the warnings of an answer that are new, and keeps the rest for [`Self::summarize`].
+    pub(crate) fn add(&mut self, client: &Client, ingestor: &str, progress: Progress) {
         let gateway = client.name().unwrap_or("the gateway");
         if progress.incomplete {
             self.in_memory.insert(ingestor.to_owned());
@@ -80,10 +93,12 @@ impl Notes {
         self.is_late |= late.is_some();
         for damage in progress.damage.into_iter().chain(late) {
             self.has_gaps = true;
-            self.print_once(format!("warning: in {gateway}, {damage}"), streams)?;
+            self.push_once(Note::Gap {
+                source: gateway.to_owned(),
+                reason: damage,
+            });
         }
         self.add_failures(progress.failures, progress.first_failure);
-        Ok(())
     }
 
     pub(crate) fn add_failures(&mut self, count: u64, first: Option<String>) {
@@ -113,12 +128,8 @@ impl Notes {
         }
     }
 
-    /// Prints the notes that are new. `since` is the time of `--since`.
-    pub(crate) fn print(
-        &mut self,
-        since: Option<Timestamp>,
-        streams: &mut Streams<'_>,
-    ) -> io::Result<()> {
+    /// Queues what all answers have in common, as far as it is new. `since` is the filter's.
+    pub(crate) fn summarize(&mut self, since: Option<Timestamp>) {
         let mut notes = Vec::new();
         if !self.in_memory.is_empty() {
             let verb = if self.in_memory.len() == 1 {
@@ -137,19 +148,19 @@ impl Notes {
                 list(ingestors)
             ));
         }
-        let late = since.and_then(|since| self.latest_beginning(since));
-        notes.extend(late.map(|it| format!("--since is before the history begins: {it}")));
-        notes
-            .into_iter()
-            .try_for_each(|it| self.print_once(format!("note: {it}"), streams))
+        for text in notes {
+            self.push_once(Note::Remark(text));
+        }
+        if let Some(late) = since.and_then(|since| self.latest_beginning(since)) {
+            let text = format!("is before the history begins: {late}");
+            self.push_once(Note::About(Field::Since, text));
+        }
     }
 
-    fn print_once(&mut self, line: String, streams: &mut Streams<'_>) -> io::Result<()> {
-        if !self.told.contains(&line) {
-            writeln!(streams.err, "{line}")?;
-            self.told.insert(line);
+    fn push_once(&mut self, note: Note) {
+        if self.told.insert(note.clone()) {
+            self.push(note);
         }
-        Ok(())
     }
 
     /// Names the history that begins last, and counts the others that begin after `time`.
@@ -166,26 +177,23 @@ impl Notes {
         ))
     }
 
-    /// Prints the reasons for which an event may be missing, unless [`Self::print`] has.
-    pub(crate) fn explain_empty_result(
-        &self,
-        since: Option<Timestamp>,
-        streams: &mut Streams<'_>,
-    ) -> io::Result<()> {
+    /// Queues the reasons for which an event may be missing, unless [`Self::summarize`] has.
+    pub(crate) fn explain_empty_result(&mut self, since: Option<Timestamp>) {
         let is_told = since.is_some_and(|since| self.latest_beginning(since).is_some());
         let beginning = self.latest_beginning(Timestamp::MIN).filter(|_| !is_told);
-        let mut notes = beginning.iter().chain(&self.refusals);
-        notes.try_for_each(|note| writeln!(streams.err, "note: {note}"))
+        let reasons = beginning.into_iter().chain(self.refusals.iter().cloned());
+        self.pending.extend(reasons.map(Note::Remark));
     }
 
-    pub(crate) fn print_failures(&self, streams: &mut Streams<'_>) -> io::Result<()> {
-        let Some(first) = &self.first_failure else {
-            return Ok(());
-        };
-        let (count, first) = (self.failures, one_line(first));
-        writeln!(
-            streams.err,
-            "note: an expression has failed on {count} events, such as {first}"
-        )
+    /// Says on how many events an expression has failed.
+    pub(crate) fn failures(&self) -> Option<Note> {
+        let (count, first) = (self.failures, one_line(self.first_failure.as_ref()?));
+        Some(Note::Remark(format!(
+            "an expression has failed on {count} events, such as {first}"
+        )))
+    }
+
+    pub(crate) fn summarize_failures(&mut self) {
+        self.pending.extend(self.failures());
     }
 }

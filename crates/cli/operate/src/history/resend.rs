@@ -9,6 +9,7 @@ use std::{
 use super::{ResendArgs, list::not_found, notes::Notes};
 use crate::{
     gateways::answer_of,
+    note::Note,
     process::{self, Client},
     terminal::{StatusLine, count_events},
 };
@@ -191,8 +192,9 @@ impl Run {
             let reached = progress.reached;
             request.cursor = progress.next;
             self.notes
-                .add(client, &request.selection.ingestor, progress, streams)?;
-            self.notes.print(request.selection.since, streams)?;
+                .add(client, &request.selection.ingestor, progress);
+            self.notes.summarize(request.selection.since);
+            self.notes.print(streams)?;
             let up_to = reached
                 .map(|at| format!(", up to {at:.0}"))
                 .unwrap_or_default();
@@ -212,7 +214,7 @@ impl Run {
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
         let (unwanted, to) = (self.unwanted, &request.to);
-        self.notes.print_failures(streams)?;
+        Note::print_all(self.notes.failures().as_slice(), streams)?;
         for id in self.unseen.iter().filter(|_| has_ended) {
             writeln!(
                 streams.err,

@@ -13,7 +13,7 @@ use crate::replicas;
 const DAY_SECONDS: i64 = 24 * 60 * 60;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Time {
+pub(crate) enum Time {
     At(Timestamp),
     /// A date or a time without a zone. UTC is assumed, in which all output is.
     InUtc(Timestamp),
@@ -23,11 +23,11 @@ pub(super) enum Time {
 }
 
 impl Time {
-    pub(super) const fn assumes_utc(self) -> bool {
+    pub(crate) const fn assumes_utc(self) -> bool {
         matches!(self, Self::InUtc(_) | Self::DaysAgo(..))
     }
 
-    pub(super) fn at(self, now: Timestamp) -> Timestamp {
+    pub(crate) fn at(self, now: Timestamp) -> Timestamp {
         match self {
             Self::At(at) | Self::InUtc(at) => at,
             Self::DaysAgo(days, time) => {
@@ -43,7 +43,7 @@ impl Time {
     }
 }
 
-pub(super) fn parse_time(text: &str) -> Result<Time, &'static str> {
+pub(crate) fn parse_time(text: &str) -> Result<Time, &'static str> {
     let text = text.trim();
     if text.starts_with('+') {
         return Err(

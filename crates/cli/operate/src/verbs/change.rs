@@ -12,6 +12,8 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use self::args::Args;
 pub use self::args::{CancelArgs, ResendArgs, RetryArgs};
 use super::{
+    Note,
+    filter::Filter,
     find::{Finder, Query, UNDELIVERED},
     merged::{EventKey, MergedEvents},
     name_of,
@@ -122,6 +124,8 @@ struct Change<'a> {
     /// The ids under which those have been counted.
     counted: HashSet<String>,
     warnings: BTreeSet<String>,
+    /// True if a complete search by a filter has found nothing to change.
+    has_found_none: bool,
     has_failed: bool,
 }
 
@@ -141,6 +145,7 @@ impl<'a> Change<'a> {
             done: HashSet::new(),
             counted: HashSet::new(),
             warnings: BTreeSet::new(),
+            has_found_none: false,
             has_failed: false,
         }
     }
@@ -151,7 +156,8 @@ impl<'a> Change<'a> {
         streams: &mut Streams<'_>,
     ) -> Result<Exit, Failure> {
         let (args, verb) = (self.args, self.verb.name());
-        let mut selection = args.filter.selection(streams)?;
+        let filter = Filter::from_flags(&args.objects, &args.filter, streams)?;
+        let mut selection = filter.selection.clone();
         // An unset shell variable must not choose all events.
         if selection.contains.as_deref() == Some("") {
             return Err(Failure::usage(
@@ -169,8 +175,8 @@ impl<'a> Change<'a> {
         }
         let levels = Levels::exactly(Level::Resend);
         let mut finder =
-            Finder::connect(&args.cluster, &args.objects, levels, environment, streams).await?;
-        finder.since = selection.since;
+            Finder::connect(&args.cluster, &filter, levels, environment, streams).await?;
+
         selection.ingestor.clone_from(&finder.ingestor);
         if let Some(team) = &self.subscriber {
             self.plan.subscribed = Some(copies::destinations_of(team, &finder).await?);
@@ -182,13 +188,20 @@ impl<'a> Change<'a> {
         self.to
             .map(|name| finder.require_destination(name))
             .transpose()?;
-        self.make_plan(&mut finder, selection, streams).await?;
-        Box::pin(self.find_twins(&mut finder, streams)).await?;
-        self.leave_out_unwanted(&mut finder, streams).await?;
-        Box::pin(self.leave_out_what_target_has(&mut finder, streams)).await?;
+        let planned = self.choose(&mut finder, selection).await;
+        finder.print_notes(streams)?;
+        planned?;
+        if self.has_found_none {
+            let namespace = &finder.namespace.name;
+            writeln!(
+                streams.err,
+                "No events to {verb} in the namespace {namespace}."
+            )?;
+        }
         self.has_failed |= !args.ids.is_empty() && self.plan.count() == 0;
         if self.verb == Verb::Resend && args.ids.is_empty() {
-            self.has_failed |= finder.report_absent_histories(streams)?;
+            self.has_failed |= finder.report_absent_histories();
+            finder.print_notes(streams)?;
         }
         if finder.report.notes.is_late {
             let why = "nothing was changed, since the choice of events depends on a history that hasn't caught up: run the command again";
@@ -215,11 +228,17 @@ impl<'a> Change<'a> {
         finder.report.is_complete() && self.refused.is_empty() && !self.has_failed
     }
 
+    async fn choose(&mut self, finder: &mut Finder, selection: Selection) -> Result<(), Failure> {
+        self.make_plan(finder, selection).await?;
+        Box::pin(self.find_twins(finder)).await?;
+        self.leave_out_unwanted(finder).await?;
+        Box::pin(self.leave_out_what_target_has(finder)).await
+    }
+
     async fn make_plan(
         &mut self,
         finder: &mut Finder,
         selection: Selection,
-        streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
         let (plan, verb) = (&mut self.plan, self.verb);
         let observations = finder.destination.as_ref().filter(|it| *it == OBSERVATIONS);
@@ -230,14 +249,14 @@ impl<'a> Change<'a> {
         }
         plan.shared = copies::shared_destinations(finder);
         if self.args.ids.is_empty() {
-            return self.plan_by_filter(finder, selection, streams).await;
+            return self.plan_by_filter(finder, selection).await;
         }
         finder
-            .locate(self.args.ids.iter().map(String::as_str), streams)
+            .locate(self.args.ids.iter().map(String::as_str))
             .await?;
         for id in &self.args.ids {
             let (payloads, mut is_changed) = (false, false);
-            let mut events = finder.look_up(id, payloads, streams).await?;
+            let mut events = finder.look_up(id, payloads).await?;
             // Of a journal that has failed halfway, a dead letter would seem to be gone.
             events
                 .by_key
@@ -255,11 +274,8 @@ impl<'a> Change<'a> {
                 is_changed |= plan.add(verb, key.journal, &event, Some(id));
             }
             if !is_changed {
-                writeln!(
-                    streams.err,
-                    "error: the event {id} has no delivery to {}",
-                    verb.name()
-                )?;
+                let why = format!("the event {id} has no delivery to {}", verb.name());
+                finder.report.notes.push(Note::Error(why));
                 self.has_failed = true;
             }
         }
@@ -270,7 +286,6 @@ impl<'a> Change<'a> {
         &mut self,
         finder: &mut Finder,
         selection: Selection,
-        streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
         let (plan, verb) = (&mut self.plan, self.verb);
         let mut query = Query {
@@ -281,9 +296,7 @@ impl<'a> Change<'a> {
             let mut all = Query::default();
             all.selection.ingestor.clone_from(&query.selection.ingestor);
             let note = |_journal, event: KeptRequest| plan.note_cancelled(&event);
-            finder
-                .in_journals(&all, &[Outcome::Failed], streams, note)
-                .await?;
+            finder.in_journals(&all, &[Outcome::Failed], note).await?;
         }
         let mut letters = MergedEvents::default();
         let add = |journal, event: KeptRequest| {
@@ -300,20 +313,16 @@ impl<'a> Change<'a> {
                 } else {
                     &UNDELIVERED
                 };
-                finder.in_journals(&query, outcomes, streams, add).await?;
+                finder.in_journals(&query, outcomes, add).await?;
             }
             Verb::Cancel => {
-                finder
-                    .in_journals(&query, &[Outcome::Waiting], streams, add)
-                    .await?;
+                finder.in_journals(&query, &[Outcome::Waiting], add).await?;
             }
             // Without an Ingestor, no request would notice a wrong namespace or a silent gateway.
             Verb::Resend if finder.ingestors.is_empty() => {
-                finder
-                    .in_journals(&query, &[Outcome::Failed], streams, add)
-                    .await?;
+                finder.in_journals(&query, &[Outcome::Failed], add).await?;
             }
-            Verb::Resend => finder.in_histories(&query, streams, add).await?,
+            Verb::Resend => finder.in_histories(&query, add).await?,
         }
         plan.moved_to.extend(letters.moved_to.drain());
         // Of an event's dead letters, the newest is retried.
@@ -328,18 +337,13 @@ impl<'a> Change<'a> {
                     *plan.left_out.entry(LeftOut::NoDeadLetter).or_default() += 1;
                 }
             };
-            finder.in_histories(&query, streams, count).await?;
+            finder.in_histories(&query, count).await?;
         }
-        finder.report.notes.print(finder.since, streams)?;
-        finder.report.notes.print_failures(streams)?;
+        finder.report.notes.summarize(finder.since);
+        finder.report.notes.summarize_failures();
         if plan.count() == 0 && finder.report.is_complete() {
-            finder.explain_empty_result(streams)?;
-            writeln!(
-                streams.err,
-                "No events to {} in the namespace {}.",
-                verb.name(),
-                finder.namespace.name
-            )?;
+            finder.explain_empty_result()?;
+            self.has_found_none = true;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! `zen-fabric describe`, and its kind `event`: one event with its payload, its attempts, and what happens to it next.
 
-use super::{ObjectFlags, find::Finder, last_refusal, merged::are_copies};
+use super::{ObjectFlags, filter::Filter, find::Finder, last_refusal, merged::are_copies};
 use crate::{history::describe::describe, namespace::NamespaceFlags, session::Levels};
 use admin::{audit::ref_of, history::KeptRequest};
 use command::{Environment, Exit, Failure, Streams, output::Format};
@@ -58,17 +58,15 @@ pub async fn run(
     };
     let mut finder = Finder::connect(
         &args.cluster,
-        objects,
+        &Filter::of_objects(objects),
         Levels::LISTING,
         environment,
         streams,
     )
     .await?;
-    let why_no_payloads = finder.why_no_payloads();
-    let events = finder
-        .look_up(id, why_no_payloads.is_none(), streams)
-        .await?;
-    let events: Vec<_> = events.by_key.into_values().collect();
+    let events = finder.describe(id).await;
+    finder.print_notes(streams)?;
+    let events = events?;
     let heading = |(earlier, event): (&KeptRequest, &KeptRequest)| {
         if are_copies(earlier, event) {
             "\nAnother journal has a second copy:\n\n"
@@ -87,11 +85,11 @@ pub async fn run(
             Format::Text => write!(streams.out, "{heading}{}", describe(event))?,
         }
     }
-    if let Some(why) = why_no_payloads {
+    if let Some(why) = finder.why_no_payloads() {
         writeln!(
             streams.err,
             "note: the payload and the responses' bodies are left out, since {why}"
         )?;
     }
-    Ok(Exit::from_success(finder.report.is_complete()))
+    Ok(Exit::from_success(finder.is_complete()))
 }

@@ -22,13 +22,13 @@ use self::{
     team::Team,
 };
 use super::{
-    ObjectFlags,
+    EventFlags, ObjectFlags,
+    filter::Filter,
     find::Finder,
     ingestors::{IngestorInfo, list_ingestors},
 };
 use crate::{
     events::one_line,
-    history::EventFlags,
     journals::{Gateways, Silent, Survey},
     namespace::{Namespace, NamespaceFlags},
     session::Levels,
@@ -231,9 +231,9 @@ impl<'a> Erasing<'a> {
                 namespace,
                 journals,
                 own_ingestors,
-                &args.objects,
+                &Filter::of_objects(&args.objects),
             ));
-            team.finder.note_gaps(streams).await?;
+            team.finder.note_gaps().await;
             erasing
                 .coverage
                 .ask(&mut team.finder, &request, streams)
@@ -301,10 +301,12 @@ impl<'a> Erasing<'a> {
             team.choose(selection, &outcomes, |_| true, streams).await?;
         }
         for team in &mut self.teams {
-            team.finder.report.notes.print_failures(streams)?;
+            team.finder.report.notes.summarize_failures();
+            team.finder.print_notes(streams)?;
             let may_be_typo = args.objects.names().next().is_some() && !args.all_namespaces;
             if may_be_typo && team.is_empty() && team.finder.report.is_complete() {
-                team.finder.explain_empty_result(streams)?;
+                team.finder.explain_empty_result()?;
+                team.finder.print_notes(streams)?;
             }
             team.find_undelivered(streams).await?;
         }

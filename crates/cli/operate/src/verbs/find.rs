@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 
 use super::{
-    ObjectFlags,
+    Field, Note,
+    filter::Filter,
     ingestors::{IngestorInfo, list_ingestors},
     name_of,
 };
 use crate::{
-    gateways::answer_of,
-    history::{note_skipped_journals, notes::Notes, regions},
+    gateways::why_left_out,
+    history::{notes::Notes, regions, skipped_journals},
     journals::{Journals, Silent},
     namespace::{Namespace, NamespaceFlags},
     process::{Client, Error},
@@ -21,7 +22,7 @@ use admin::{
     history::{KeptRequest, OBSERVATIONS, Outcome, Selection},
     search_terms::TypeFilter,
 };
-use command::{Environment, Exit, Failure, Streams};
+use command::{Environment, Failure, Streams};
 
 /// In this order, an event that fails between the two searches is found twice, and not missed.
 pub(super) const UNDELIVERED: [Outcome; 2] = [Outcome::Waiting, Outcome::Failed];
@@ -37,19 +38,26 @@ pub(super) struct Query {
     pub(super) limit: Option<usize>,
 }
 
-pub(super) struct Finder {
+/// Searches one namespace. It prints nothing, and collects notes instead.
+#[expect(
+    missing_debug_implementations,
+    reason = "a client of Kubernetes has none"
+)]
+pub struct Finder {
     pub(super) namespace: Namespace,
     pub(super) journals: Journals,
     pub(super) ingestors: Vec<IngestorInfo>,
-    /// `namespace/name` of `--ingestor`, or empty.
+    /// `namespace/name` of the filter's Ingestor, or empty.
     pub(super) ingestor: String,
     pub(super) destination: Option<String>,
     pub(super) event_type: Option<TypeFilter>,
-    /// The time of `--since`.
+    /// The filter's earliest time.
     pub(super) since: Option<Timestamp>,
     pub(super) report: Report,
     /// The events that have some ids, each with its journal.
     pub(super) located: BTreeMap<String, Vec<(usize, KeptRequest)>>,
+    /// True if a terminal gets a line of progress.
+    pub(super) shows_progress: bool,
 }
 
 /// What the searches have noticed, so that each thing is said once.
@@ -66,16 +74,20 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Returns a journal's answer, or prints why there is none.
+    /// Returns a journal's answer, or notes why there is none.
     pub(super) fn answer<T>(
         &mut self,
         (index, client): (usize, &Client),
         result: Result<T, Error>,
-        streams: &mut Streams<'_>,
     ) -> Result<Option<T>, Failure> {
-        let answer = answer_of(client, result, &mut Exit::Success, streams)?;
-        self.left_out.extend(answer.is_none().then_some(index));
-        Ok(answer)
+        let error = match result {
+            Ok(answer) => return Ok(Some(answer)),
+            Err(error) => error,
+        };
+        let (source, reason) = why_left_out(client, error)?;
+        self.notes.push(Note::LeftOut { source, reason });
+        self.left_out.insert(index);
+        Ok(None)
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -84,21 +96,38 @@ impl Report {
 }
 
 impl Finder {
+    /// Prepares a search of `journals`, which are those of `namespace`.
+    pub async fn open(
+        namespace: Namespace,
+        journals: Journals,
+        filter: &Filter,
+    ) -> Result<Self, Failure> {
+        let ingestors = list_ingestors(&namespace.api, Some(&namespace.name)).await?;
+        let mut finder = Self::new(namespace, journals, ingestors, filter);
+        for note in &filter.notes {
+            finder.report.notes.push(note.clone());
+        }
+        finder.note_gaps().await;
+        Ok(finder)
+    }
+
+    /// Finds the gateways that a command's flags mean, and prints which ones are left out.
     pub(super) async fn connect(
         flags: &NamespaceFlags,
-        objects: &ObjectFlags,
+        filter: &Filter,
         levels: Levels,
         environment: &Environment,
         streams: &mut Streams<'_>,
     ) -> Result<Self, Failure> {
-        let namespace = flags.namespace(objects.names(), environment)?;
+        let namespace = flags.namespace(filter.names(), environment)?;
         let gateways = Box::pin(flags.gateways(&namespace, levels, environment)).await?;
         let journals = gateways
             .journals(gateways.survey().await, Silent::Fails)
             .await;
-        let ingestors = list_ingestors(&namespace.api, Some(&namespace.name)).await?;
-        let finder = Self::new(namespace, journals, ingestors, objects);
-        finder.note_gaps(streams).await?;
+        let mut finder = Self::open(namespace, journals, filter)
+            .await?
+            .with_progress();
+        finder.print_notes(streams)?;
         Ok(finder)
     }
 
@@ -106,35 +135,57 @@ impl Finder {
         namespace: Namespace,
         journals: Journals,
         ingestors: Vec<IngestorInfo>,
-        objects: &ObjectFlags,
+        filter: &Filter,
     ) -> Self {
         let qualified = |text: &str| format!("{}/{}", namespace.name, name_of(text));
         Self {
-            ingestor: objects
+            ingestor: filter
                 .ingestor
                 .as_deref()
                 .map(qualified)
                 .unwrap_or_default(),
-            destination: objects
+            destination: filter
                 .destination
                 .as_deref()
                 .map(|it| name_of(it).to_owned()),
-            event_type: objects.event_type.clone(),
+            event_type: filter.event_type.clone(),
             namespace,
             journals,
             ingestors,
-            since: None,
+            since: filter.selection.since,
             report: Report::default(),
             located: BTreeMap::new(),
+            shows_progress: false,
         }
     }
 
+    #[must_use]
+    pub(super) const fn with_progress(mut self) -> Self {
+        self.shows_progress = true;
+        self
+    }
+
+    /// Returns the notes since the last call.
+    pub fn take_notes(&mut self) -> Vec<Note> {
+        self.report.notes.take()
+    }
+
+    pub(super) fn print_notes(&mut self, streams: &mut Streams<'_>) -> std::io::Result<()> {
+        self.report.notes.print(streams)
+    }
+
+    /// Returns whether all journals have answered, and none lacks events.
+    pub fn is_complete(&self) -> bool {
+        self.report.is_complete()
+    }
+
     /// Names the skipped journals and the other regions that may have events.
-    pub(super) async fn note_gaps(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
+    pub(super) async fn note_gaps(&mut self) {
+        let mut notes = Vec::new();
         let mut by_regions: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for ingestor in self.webhook_ingestors(&self.ingestor) {
             let name = ingestor.qualified_name();
-            note_skipped_journals(&name, &self.journals, streams)?;
+            notes.extend(skipped_journals(&name, &self.journals));
             if let Some(regions) = &ingestor.regions {
                 by_regions.entry(regions).or_default().push(name);
             }
@@ -144,34 +195,29 @@ impl Finder {
                 Some(_) => Some(regions::about_placement(&names.join(", "), regions)),
                 None => regions::note(&names.join(", "), &self.journals).await,
             };
-            if let Some(note) = note {
-                writeln!(streams.err, "note: {note}")?;
-            }
+            notes.extend(note.map(Note::Remark));
         }
-        Ok(())
+        for note in notes {
+            self.report.notes.push(note);
+        }
     }
 
     /// Returns whether a part of a chosen history is on the volume of an absent gateway, and says what to do.
-    pub(super) fn report_absent_histories(
-        &self,
-        streams: &mut Streams<'_>,
-    ) -> Result<bool, Failure> {
+    pub(super) fn report_absent_histories(&mut self) -> bool {
         let skipped = &self.journals.skipped_histories;
-        let mut names = self
+        let is_partial = self
             .webhook_ingestors(&self.ingestor)
-            .map(IngestorInfo::qualified_name);
-        let is_partial = names.any(|name| skipped.iter().any(|it| it.ingestor == name));
+            .map(IngestorInfo::qualified_name)
+            .any(|name| skipped.iter().any(|it| it.ingestor == name));
         if is_partial {
-            writeln!(
-                streams.err,
-                "error: the events in the journals of absent gateways aren't resent. Scale up until those gateways run, and repeat the command with the same --run"
-            )?;
+            let why = "the events in the journals of absent gateways aren't resent. Scale up until those gateways run, and repeat the command with the same --run";
+            self.report.notes.push(Note::Error(why.to_owned()));
         }
-        Ok(is_partial)
+        is_partial
     }
 
     /// Says which permission the user lacks to see payloads. `None`: they may.
-    pub(super) fn why_no_payloads(&self) -> Option<String> {
+    pub fn why_no_payloads(&self) -> Option<String> {
         self.journals
             .clients
             .iter()
@@ -210,7 +256,7 @@ impl Finder {
     }
 
     /// Says why nothing was found. An unknown name is an error only now, since deleted objects may have left events.
-    pub(super) fn explain_empty_result(&self, streams: &mut Streams<'_>) -> Result<(), Failure> {
+    pub(super) fn explain_empty_result(&mut self) -> Result<(), Failure> {
         let (namespace, ingestor) = (&self.namespace.name, name_of(&self.ingestor));
         if !ingestor.is_empty() && !self.ingestors.iter().any(|it| it.name == ingestor) {
             return Err(format!("there is no Ingestor {ingestor} in the namespace {namespace}: check the name, and -n").into());
@@ -223,20 +269,17 @@ impl Finder {
             .as_ref()
             .is_some_and(|it| it.spellings().is_some())
         {
-            writeln!(
-                streams.err,
-                "note: --type needs the whole name, and mixed capitals as the sender writes them. A pattern such as 'push*' needs neither"
-            )?;
+            let text = "needs the whole name, and mixed capitals as the sender writes them. A pattern such as 'push*' needs neither";
+            self.report
+                .notes
+                .push(Note::About(Field::Type, text.to_owned()));
         }
         if self.ingestors.is_empty() {
-            writeln!(
-                streams.err,
-                "note: the namespace {namespace} has no Ingestors: choose another with -n"
-            )?;
+            self.report.notes.push(Note::Remark(format!(
+                "the namespace {namespace} has no Ingestors: choose another with -n"
+            )));
         }
-        Ok(self
-            .report
-            .notes
-            .explain_empty_result(self.since, streams)?)
+        self.report.notes.explain_empty_result(self.since);
+        Ok(())
     }
 }

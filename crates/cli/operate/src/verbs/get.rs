@@ -10,15 +10,15 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::Timestamp;
 
 use super::{
-    ObjectFlags,
-    find::{Finder, Query, UNDELIVERED},
+    EventFlags, Note, ObjectFlags,
+    filter::Filter,
+    find::{Finder, Query},
     ingestors::{IngestorInfo, list_ingestors},
-    merged::{MergedEvents, fold_copies},
     parse_name,
     print::{Format, Printer},
 };
 use crate::{
-    history::{EventFlags, notes::Notes},
+    history::notes::Notes,
     journals::Silent,
     namespace::{Namespace, NamespaceFlags},
     session::Levels,
@@ -95,6 +95,7 @@ struct EventsArgs {
 /// The searches of one command: one for each namespace.
 struct Listing<'a> {
     args: &'a EventsArgs,
+    filter: &'a Filter,
     finders: Vec<Finder>,
     notes: Notes,
     /// True if a namespace couldn't be searched at all.
@@ -114,8 +115,12 @@ pub async fn run(
             "-o name prints no payloads: remove it, or --payloads",
         ));
     }
+    let filter = &Filter {
+        outcomes: args.outcomes(),
+        ..Filter::from_flags(&args.objects()?, &args.filter, streams)?
+    };
     let mut query = Query {
-        selection: args.filter.selection(streams)?,
+        selection: filter.selection.clone(),
         id: None,
         payloads: args.payloads,
         // One more shows whether any is left out.
@@ -128,6 +133,7 @@ pub async fn run(
     };
     let mut listing = Box::pin(Listing::connect(
         args,
+        filter,
         cluster,
         levels,
         environment,
@@ -152,14 +158,15 @@ pub async fn run(
     loop {
         tokio::time::sleep(WATCH_PAUSE.max(4 * took)).await;
         if SystemClock.instant() >= connected_at + RECONNECT_EVERY {
-            let connecting = Listing::connect(
-                args,
-                cluster,
-                levels,
-                environment,
-                &mut buffered(&mut Vec::new(), &mut io::empty(), &mut io::sink()),
-            )
-            .await;
+            // The notes on connecting have been printed at the start.
+            let mut unheard = Streams {
+                input: &mut io::empty(),
+                out: &mut io::sink(),
+                told: Box::new(io::sink()),
+                err: &mut io::sink(),
+            };
+            let connecting =
+                Listing::connect(args, filter, cluster, levels, environment, &mut unheard).await;
             listing.finders = connecting?.finders;
             connected_at = SystemClock.instant();
         }
@@ -171,30 +178,18 @@ pub async fn run(
     }
 }
 
-fn buffered<'a>(
-    err: &'a mut Vec<u8>,
-    input: &'a mut io::Empty,
-    out: &'a mut io::Sink,
-) -> Streams<'a> {
-    Streams {
-        input,
-        out,
-        told: Box::new(io::sink()),
-        err,
-    }
-}
-
 impl<'a> Listing<'a> {
     async fn connect(
         args: &'a EventsArgs,
+        filter: &'a Filter,
         cluster: &NamespaceFlags,
         levels: Levels,
         environment: &Environment,
         streams: &mut Streams<'_>,
     ) -> Result<Self, Failure> {
-        let objects = args.objects()?;
         let mut listing = Self {
             args,
+            filter,
             finders: Vec::new(),
             notes: Notes::default(),
             lacks_namespace: false,
@@ -202,10 +197,10 @@ impl<'a> Listing<'a> {
         if !args.all_namespaces {
             listing
                 .finders
-                .push(Finder::connect(cluster, &objects, levels, environment, streams).await?);
+                .push(Finder::connect(cluster, filter, levels, environment, streams).await?);
             return Ok(listing);
         }
-        if let Some(name) = objects.names().find(|it| it.contains('/')) {
+        if let Some(name) = filter.names().find(|it| it.contains('/')) {
             return Err(Failure::usage(format!(
                 "{name} names a namespace: remove -A, or give only the name"
             )));
@@ -233,15 +228,18 @@ impl<'a> Listing<'a> {
                 .await
                 .map_err(|failure| (name.clone(), failure))?;
             let journals = own.journals(survey.clone(), Silent::Fails).await;
-            Ok::<_, (String, Failure)>(Finder::new(namespace(&name), journals, ingestors, &objects))
+            Ok::<_, (String, Failure)>(
+                Finder::new(namespace(&name), journals, ingestors, filter).with_progress(),
+            )
         };
         let mut finders = stream::iter(by_namespace)
             .map(connect)
             .buffered(PARALLEL_NAMESPACES);
         while let Some(finder) = finders.next().await {
             match finder {
-                Ok(finder) => {
-                    finder.note_gaps(streams).await?;
+                Ok(mut finder) => {
+                    finder.note_gaps().await;
+                    finder.print_notes(streams)?;
                     listing.finders.push(finder);
                 }
                 Err((name, failure)) => {
@@ -258,7 +256,7 @@ impl<'a> Listing<'a> {
     }
 
     fn is_complete(&self) -> bool {
-        !self.lacks_namespace && self.finders.iter().all(|it| it.report.is_complete())
+        !self.lacks_namespace && self.finders.iter().all(Finder::is_complete)
     }
 
     /// Prints the newest events with all notes. Returns them, and whether the limit has left any out.
@@ -270,13 +268,11 @@ impl<'a> Listing<'a> {
         streams: &mut Streams<'_>,
     ) -> Result<(Vec<KeptRequest>, bool), Failure> {
         let (args, since) = (self.args, query.selection.since);
-        let why_no_payloads = self.finders.iter().find_map(Finder::why_no_payloads);
-        if let Some(why) = why_no_payloads.filter(|_| query.selection.contains.is_some()) {
-            writeln!(
-                streams.err,
-                "note: --contains looks only at ids, since {why}"
-            )?;
-        }
+        let about_text = self
+            .finders
+            .iter()
+            .find_map(|it| it.about_text_search(query));
+        Note::print_all(about_text.as_slice(), streams)?;
         let prints_at_once = args.is_text_search(query) && is_on_terminal;
         let mut events = match self.finders.first_mut().filter(|_| prints_at_once) {
             Some(finder) => {
@@ -286,7 +282,8 @@ impl<'a> Listing<'a> {
             }
             None => self.search(query, streams).await?,
         };
-        self.notes.print(since, streams)?;
+        self.notes.summarize(since);
+        self.notes.print(streams)?;
         let is_cut = args.limit > 0 && events.len() > args.limit;
         if is_cut {
             events.drain(..events.len() - args.limit);
@@ -299,12 +296,16 @@ impl<'a> Listing<'a> {
         if !prints_at_once {
             printer.print(&events, streams)?;
         }
-        self.notes.print_failures(streams)?;
+        self.notes.summarize_failures();
+        self.notes.print(streams)?;
         if events.is_empty() && self.is_complete() {
-            let only = self.finders.first().filter(|_| !args.all_namespaces);
-            only.map(|it| it.explain_empty_result(streams))
-                .transpose()?;
-            self.notes.explain_empty_result(since, streams)?;
+            let mut only = self.finders.first_mut().filter(|_| !args.all_namespaces);
+            if let Some(finder) = &mut only {
+                finder.explain_empty_result()?;
+                finder.print_notes(streams)?;
+            }
+            self.notes.explain_empty_result(since);
+            self.notes.print(streams)?;
             match only {
                 Some(finder) => writeln!(
                     streams.err,
@@ -329,29 +330,20 @@ impl<'a> Listing<'a> {
         query: &Query,
         streams: &mut Streams<'_>,
     ) -> Result<Vec<KeptRequest>, Failure> {
-        let args = self.args;
+        let outcomes = &self.filter.outcomes;
         let search = async |finder: &mut Finder| {
-            let (mut warnings, mut query) = (Vec::new(), query.clone());
-            query.selection.ingestor.clone_from(&finder.ingestor);
-            let events = args
-                .search(
-                    finder,
-                    &query,
-                    &mut buffered(&mut warnings, &mut io::empty(), &mut io::sink()),
-                )
-                .await?;
-            Ok::<_, Failure>((events, warnings))
+            let events = finder.list(query, outcomes).await?;
+            Ok::<_, Failure>((events, finder.take_notes()))
         };
         let searches = stream::iter(&mut self.finders)
             .map(search)
             .buffered(PARALLEL_NAMESPACES);
         let (mut all, mut told) = (Vec::new(), Vec::new());
-        for (mut events, warnings) in searches.try_collect::<Vec<_>>().await? {
-            fold_copies(&mut events);
+        for (events, warnings) in searches.try_collect::<Vec<_>>().await? {
             all.extend(events);
             // A gateway that doesn't answer fails in each namespace.
             if !told.contains(&warnings) {
-                streams.err.write_all(&warnings)?;
+                Note::print_all(&warnings, streams)?;
                 told.push(warnings);
             }
         }
@@ -418,43 +410,6 @@ impl EventsArgs {
         ];
         let chosen = flags.into_iter().filter(|(is_set, _)| *is_set);
         chosen.map(|(_, outcome)| outcome).collect()
-    }
-
-    async fn search(
-        &self,
-        finder: &mut Finder,
-        query: &Query,
-        streams: &mut Streams<'_>,
-    ) -> Result<Vec<KeptRequest>, Failure> {
-        let (mut events, outcomes) = (MergedEvents::default(), self.outcomes());
-        let mut add = |journal, event| {
-            events.add(journal, event);
-            // Each event may have a second copy.
-            if query
-                .limit
-                .is_some_and(|limit| events.by_key.len() / 2 > limit)
-            {
-                events.by_key.pop_first();
-            }
-        };
-        if outcomes.is_empty() {
-            finder.in_histories(query, streams, &mut add).await?;
-            finder
-                .in_journals(query, &UNDELIVERED, streams, add)
-                .await?;
-            return Ok(events.by_key.into_values().collect());
-        }
-        for outcome in &outcomes {
-            let mut query = query.clone();
-            query.selection.outcome = Some(*outcome);
-            finder.in_histories(&query, streams, &mut add).await?;
-        }
-        finder.in_journals(query, &outcomes, streams, add).await?;
-        let narrow = |mut event: KeptRequest| {
-            event.deliveries.retain(|it| outcomes.contains(&it.outcome));
-            (!event.deliveries.is_empty()).then_some(event)
-        };
-        Ok(events.by_key.into_values().filter_map(narrow).collect())
     }
 }
 

@@ -15,7 +15,7 @@ use admin::{
     histories::{self, FirstPage, MAX_INGESTORS},
     history::{KeptRequest, SearchRequest},
 };
-use command::{Failure, Streams};
+use command::Failure;
 
 /// One Ingestor's history in one journal.
 #[derive(Clone)]
@@ -41,7 +41,7 @@ pub(super) struct HistorySearch<'a> {
     query: &'a Query,
     journals: Vec<JournalSearch>,
     found: usize,
-    status: StatusLine,
+    status: Option<StatusLine>,
 }
 
 impl JournalSearch {
@@ -128,7 +128,7 @@ impl<'a> HistorySearch<'a> {
             query,
             journals: (0..finder.journals.clients.len()).map(at_journal).collect(),
             found: 0,
-            status: StatusLine::new(),
+            status: finder.shows_progress.then(StatusLine::new),
         }
     }
 
@@ -142,22 +142,22 @@ impl<'a> HistorySearch<'a> {
     pub(super) async fn next_round(
         &mut self,
         finder: &mut Finder,
-        streams: &mut Streams<'_>,
         each: &mut impl FnMut(usize, KeptRequest),
     ) -> Result<(), Failure> {
         let query = self.query;
-        if let Some(reached) = self.reached().filter(|it| *it < Timestamp::MAX) {
-            self.status.show(&format!(
+        let reached = self.reached().filter(|it| *it < Timestamp::MAX);
+        if let Some((status, reached)) = self.status.as_ref().zip(reached) {
+            status.show(&format!(
                 "Searched back to {reached:.0}, found {}",
                 self.found
             ));
         }
         let journals = self.journals.iter_mut().zip(&finder.journals.clients);
         let results = join_all(journals.map(|(it, client)| it.next_pages(client, query))).await;
-        self.status.clear();
+        self.status.iter().for_each(StatusLine::clear);
         for (index, (journal, result)) in self.journals.iter_mut().zip(results).enumerate() {
             let pages = match finder.journals.clients.get(index) {
-                Some(client) => finder.report.answer((index, client), result, streams)?,
+                Some(client) => finder.report.answer((index, client), result)?,
                 None => None,
             };
             let Some(pages) = pages else {
@@ -167,7 +167,7 @@ impl<'a> HistorySearch<'a> {
             let count = pages.len().min(journal.sources.len());
             let asked: Vec<_> = journal.sources.drain(..count).collect();
             for (mut source, page) in asked.into_iter().zip(pages) {
-                let events = finder.take_page(index, &mut source, page, query, streams)?;
+                let events = finder.take_page(index, &mut source, page, query);
                 for event in events.into_iter().filter_map(|it| finder.narrow(it, query)) {
                     source.found += 1;
                     self.found += 1;
@@ -190,12 +190,11 @@ impl Finder {
     pub(super) async fn in_histories(
         &mut self,
         query: &Query,
-        streams: &mut Streams<'_>,
         mut each: impl FnMut(usize, KeptRequest),
     ) -> Result<(), Failure> {
         let mut search = HistorySearch::new(self, query);
         while search.reached().is_some() {
-            search.next_round(self, streams, &mut each).await?;
+            search.next_round(self, &mut each).await?;
         }
         Ok(())
     }
@@ -207,8 +206,7 @@ impl Finder {
         source: &mut Source,
         page: FirstPage,
         query: &Query,
-        streams: &mut Streams<'_>,
-    ) -> Result<Vec<KeptRequest>, Failure> {
+    ) -> Vec<KeptRequest> {
         let ingestor = format!("{}/{}", self.namespace.name, source.name);
         let mut answer = match page {
             FirstPage::Found(answer) => answer,
@@ -220,7 +218,7 @@ impl Finder {
                 };
                 self.report.notes.add_without_history(&ingestor, why);
                 source.cursor = None;
-                return Ok(Vec::new());
+                return Vec::new();
             }
         };
         for (event, id) in answer.progress.matched_ids.drain(..) {
@@ -234,11 +232,9 @@ impl Finder {
             self.report.unjudged += answer.progress.failures;
         }
         if let Some(client) = self.journals.clients.get(index) {
-            self.report
-                .notes
-                .add(client, &ingestor, answer.progress, streams)?;
+            self.report.notes.add(client, &ingestor, answer.progress);
         }
-        Ok(answer.events)
+        answer.events
     }
 
     /// Leaves an event only its delivery to `--destination`. `None`: that doesn't match.

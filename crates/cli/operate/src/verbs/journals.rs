@@ -11,7 +11,7 @@ use admin::{
     history::{KeptRequest, Outcome},
     undelivered::ListRequest,
 };
-use command::{Failure, Streams};
+use command::Failure;
 
 /// Number of dead letters that are asked for beyond a limit, so that one answer mostly settles its last millisecond.
 const SPARE_LETTERS: usize = 32;
@@ -44,7 +44,6 @@ impl Finder {
         &mut self,
         query: &Query,
         outcomes: &[Outcome],
-        streams: &mut Streams<'_>,
         mut each: impl FnMut(usize, KeptRequest),
     ) -> Result<(), Failure> {
         // A journal's copy lacks the type that `eventTypeFrom` has found. An erasure takes whole events from the history.
@@ -55,7 +54,7 @@ impl Finder {
             let mut query = query.clone();
             (query.selection.outcome, query.payloads) = (Some(*outcome), false);
             let note = |_, event: KeptRequest| of_type.extend([(event.ingestor, event.event_id)]);
-            self.in_histories(&query, streams, note).await?;
+            self.in_histories(&query, note).await?;
         }
         let is_wanted = |it: &KeptRequest| {
             let wanted = self.event_type.as_ref();
@@ -64,7 +63,8 @@ impl Finder {
         };
         let clients: Vec<_> = self.journals.clients.iter().enumerate().collect();
         // An erasure asks in the order in which events move, so that it misses none in between.
-        for clients in clients.chunk_by(|(_, client), _| !client.lists_erasable) {
+        let turns = Vec::from_iter(clients.chunk_by(|(_, client), _| !client.lists_erasable));
+        for clients in turns {
             for outcome in outcomes {
                 let request = self.list_request(query, *outcome);
                 let answering = clients
@@ -83,7 +83,7 @@ impl Finder {
                     for (listing, result) in open.iter_mut().zip(results) {
                         let report = &mut self.report;
                         let answer = report
-                            .answer((listing.index, listing.client), result, streams)?
+                            .answer((listing.index, listing.client), result)?
                             .unwrap_or_default();
                         report
                             .notes

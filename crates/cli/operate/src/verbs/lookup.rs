@@ -16,7 +16,7 @@ use admin::{
     undelivered::senders_id,
     wire::{LetterName, parse_record_id},
 };
-use command::{Failure, Streams};
+use command::Failure;
 
 /// Limit for the ids of one request, which may have 256 KiB.
 pub(super) const MAX_ID_BYTES: usize = 128 << 10;
@@ -44,21 +44,27 @@ impl MergedEvents {
 }
 
 impl Finder {
+    /// Returns all that the user may see of an event, once for each time that a gateway has accepted it, the oldest first.
+    pub async fn describe(&mut self, id: &str) -> Result<Vec<KeptRequest>, Failure> {
+        let payloads = self.why_no_payloads().is_none();
+        let events = self.look_up(id, payloads).await?;
+        Ok(events.by_key.into_values().collect())
+    }
+
     /// Returns the event with its attempts, once for each time that a gateway has accepted it.
     pub(super) async fn look_up(
         &mut self,
         id: &str,
         payloads: bool,
-        streams: &mut Streams<'_>,
     ) -> Result<MergedEvents, Failure> {
-        let candidates = self.candidates(id, streams).await?.by_key;
-        self.report.notes.print(self.since, streams)?;
+        let candidates = self.candidates(id).await?.by_key;
+        self.report.notes.summarize(self.since);
         let Some(first) = candidates.keys().next() else {
-            let namespace = &self.namespace.name;
+            let namespace = self.namespace.name.clone();
             if self.report.notes.is_late {
                 return Err(format!("cannot tell yet whether the namespace {namespace} has an event {id}: try again in a moment").into());
             }
-            self.explain_empty_result(streams)?;
+            self.explain_empty_result()?;
             return Err(format!(
                 "found no event {id} in the namespace {namespace}. `zen-fabric get events -n {namespace} --contains {id}` also searches payloads and headers"
             ).into());
@@ -90,7 +96,7 @@ impl Finder {
         for at in times {
             (query.selection.since, query.selection.until) =
                 (Some(at), Some(at + Duration::from_millis(1)));
-            self.add_details(query.clone(), payloads, &mut events, streams)
+            self.add_details(query.clone(), payloads, &mut events)
                 .await?;
         }
         events.by_key.retain(|key, _| !is_other(key));
@@ -103,11 +109,7 @@ impl Finder {
     }
 
     /// Searches for many ids at once, so that [`Self::candidates`] needn't search for each.
-    pub(super) async fn locate(
-        &mut self,
-        ids: impl Iterator<Item = &str>,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
+    pub(super) async fn locate(&mut self, ids: impl Iterator<Item = &str>) -> Result<(), Failure> {
         let is_of_journal =
             |id: &str| parse_record_id(id).is_some() || id.parse::<LetterName>().is_ok();
         let ids: Vec<_> = ids
@@ -127,11 +129,11 @@ impl Finder {
         {
             query.selection.any_id = ids.to_vec();
             let mut found = Vec::new();
-            self.in_histories(&query, streams, |journal, event| {
+            self.in_histories(&query, |journal, event| {
                 found.push((journal, event));
             })
             .await?;
-            self.in_journals(&query, &UNDELIVERED, streams, |journal, event| {
+            self.in_journals(&query, &UNDELIVERED, |journal, event| {
                 found.push((journal, event));
             })
             .await?;
@@ -164,11 +166,7 @@ impl Finder {
         Ok(())
     }
 
-    pub(super) async fn candidates(
-        &mut self,
-        id: &str,
-        streams: &mut Streams<'_>,
-    ) -> Result<MergedEvents, Failure> {
+    pub(super) async fn candidates(&mut self, id: &str) -> Result<MergedEvents, Failure> {
         let (mut found, mut query) = (MergedEvents::default(), Query::default());
         query.selection.ingestor.clone_from(&self.ingestor);
         query.id = Some(id.to_owned());
@@ -184,10 +182,10 @@ impl Finder {
         }
         if id.parse::<LetterName>().is_err() {
             let add = |journal, event| found.add(journal, event);
-            self.in_histories(&of_history, streams, add).await?;
+            self.in_histories(&of_history, add).await?;
         }
         let add = |journal, event| found.add(journal, event);
-        self.in_journals(&query, &UNDELIVERED, streams, add).await?;
+        self.in_journals(&query, &UNDELIVERED, add).await?;
         Ok(found)
     }
 
@@ -196,7 +194,6 @@ impl Finder {
         mut query: Query,
         payloads: bool,
         events: &mut MergedEvents,
-        streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
         // A history shows attempts only for its own ids.
         let mut by_ids = Query {
@@ -205,13 +202,13 @@ impl Finder {
             ..query.clone()
         };
         let note_id = |_, event: KeptRequest| by_ids.selection.ids.push(event.id);
-        self.in_histories(&query, streams, note_id).await?;
+        self.in_histories(&query, note_id).await?;
         let mut add = |journal, event| events.add(journal, event);
         if !by_ids.selection.ids.is_empty() {
-            self.in_histories(&by_ids, streams, &mut add).await?;
+            self.in_histories(&by_ids, &mut add).await?;
         }
         query.payloads = payloads;
-        self.in_journals(&query, &UNDELIVERED, streams, add).await
+        self.in_journals(&query, &UNDELIVERED, add).await
     }
 }
 

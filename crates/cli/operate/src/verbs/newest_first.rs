@@ -26,7 +26,7 @@ impl Finder {
         query.selection.ingestor.clone_from(&self.ingestor);
         let limit = query.limit.unwrap_or(usize::MAX);
         let mut undelivered = Vec::new();
-        self.in_journals(&query, &UNDELIVERED, streams, |journal, event| {
+        self.in_journals(&query, &UNDELIVERED, |journal, event| {
             undelivered.push((journal, event));
         })
         .await?;
@@ -36,10 +36,11 @@ impl Finder {
         let mut events = Vec::new();
         loop {
             search
-                .next_round(self, streams, &mut |journal, event| {
+                .next_round(self, &mut |journal, event| {
                     unprinted.add(journal, event);
                 })
                 .await?;
+            self.print_notes(streams)?;
             let reached = search.reached();
             let is_passed =
                 |event: &KeptRequest| event.accepted_at.checked_sub(DISORDER).ok() > reached;

@@ -2,7 +2,10 @@
 
 use clap::builder::NonEmptyStringValueParser;
 
-use crate::{history::EventFlags, namespace::NamespaceFlags, verbs::ObjectFlags};
+use crate::{
+    namespace::NamespaceFlags,
+    verbs::{EventFlags, ObjectFlags},
+};
 use admin::history::{Outcome, parse_run_name};
 use api::names::is_subdomain;
 use command::output::Format;

@@ -92,11 +92,7 @@ impl Change<'_> {
     }
 
     /// Takes out of the plan what only the gateways can tell, so that the question has the true number.
-    pub(super) async fn leave_out_unwanted(
-        &mut self,
-        finder: &mut Finder,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
+    pub(super) async fn leave_out_unwanted(&mut self, finder: &mut Finder) -> Result<(), Failure> {
         let states = self.plan.states();
         let is_in_doubt = [Outcome::Skipped, Outcome::Waiting]
             .iter()
@@ -114,11 +110,7 @@ impl Change<'_> {
                 continue;
             };
             let result = unwanted(client, self.request_for(ingestor, &batch), &ids).await;
-            if let Some(unwanted) =
-                finder
-                    .report
-                    .answer((batch.journal, client), result, streams)?
-            {
+            if let Some(unwanted) = finder.report.answer((batch.journal, client), result)? {
                 self.plan.leave_out(&batch, &unwanted, why);
             }
         }

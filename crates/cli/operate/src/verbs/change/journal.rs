@@ -41,7 +41,8 @@ impl Change<'_> {
                 as_twins: false,
             };
             let result = client.change(self.verb.name(), &request).await;
-            let Some(answer) = report.answer((batch.journal, client), result, streams)? else {
+            let Some(answer) = report.answer((batch.journal, client), result)? else {
+                report.notes.print(streams)?;
                 break;
             };
             self.warnings.extend(answer.warnings);

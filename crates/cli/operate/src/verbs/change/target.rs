@@ -8,13 +8,12 @@ use crate::verbs::{
     plan::{LeftOut, identity_of},
 };
 use admin::history::{KeptRequest, Outcome};
-use command::{Failure, Streams};
+use command::Failure;
 
 impl Change<'_> {
     pub(super) async fn leave_out_what_target_has(
         &mut self,
         finder: &mut Finder,
-        streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
         let redirected = &self.plan.redirected;
         let (Some(oldest), Some(newest)) =
@@ -33,11 +32,9 @@ impl Change<'_> {
 
         let source = std::mem::replace(&mut finder.destination, self.plan.target.clone());
         // In this order, an event that is delivered between the two searches isn't missed.
-        finder
-            .in_journals(&query, &UNDELIVERED, streams, &mut note)
-            .await?;
+        finder.in_journals(&query, &UNDELIVERED, &mut note).await?;
         query.selection.outcome = Some(Outcome::Sent);
-        finder.in_histories(&query, streams, note).await?;
+        finder.in_histories(&query, note).await?;
         finder.destination = source;
 
         let batches: Vec<_> = self.plan.batches.keys().cloned().collect();

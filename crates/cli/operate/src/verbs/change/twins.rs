@@ -19,11 +19,7 @@ use command::{Failure, Streams};
 
 impl Change<'_> {
     /// The user's filter can miss a twin: it may be in another state, and the copy of a repeat has a later time.
-    pub(super) async fn find_twins(
-        &mut self,
-        finder: &mut Finder,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
+    pub(super) async fn find_twins(&mut self, finder: &mut Finder) -> Result<(), Failure> {
         let (plan, verb) = (&mut self.plan, self.verb);
         if verb == Verb::Resend {
             return Ok(());
@@ -47,10 +43,10 @@ impl Change<'_> {
         let event_type = finder.event_type.take();
         let mut add = |journal: usize, event: KeptRequest| plan.add_twins(verb, journal, &event);
         finder
-            .in_journals(&of_waiting, &[Outcome::Waiting], streams, &mut add)
+            .in_journals(&of_waiting, &[Outcome::Waiting], &mut add)
             .await?;
         finder
-            .in_journals(&of_letters, &[Outcome::Failed], streams, add)
+            .in_journals(&of_letters, &[Outcome::Failed], add)
             .await?;
         finder.event_type = event_type;
         plan.drop_spare_letters();
@@ -78,7 +74,8 @@ impl Change<'_> {
                     ..ChangeRequest::default()
                 };
                 let result = client.change(Verb::Cancel.name(), &request).await;
-                let Some(answer) = finder.report.answer((journal, client), result, streams)? else {
+                let Some(answer) = finder.report.answer((journal, client), result)? else {
+                    finder.print_notes(streams)?;
                     break;
                 };
                 ids = ids.get(answer.results.len()..).unwrap_or_default();

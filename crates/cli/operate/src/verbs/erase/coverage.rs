@@ -85,7 +85,7 @@ impl Coverage {
         let mut histories = BTreeSet::new();
         let mut volumes = BTreeSet::new();
         for (journal, result) in clients.iter().enumerate().zip(results) {
-            if let Some(answer) = finder.report.answer(journal, result, streams)? {
+            if let Some(answer) = finder.report.answer(journal, result)? {
                 self.note_gaps(&answer, &finder.namespace.name);
                 self.user = answer.user;
                 self.deleted_namespaces.extend(answer.deleted_namespaces);
@@ -93,6 +93,7 @@ impl Coverage {
                 volumes.extend(answer.absent_volume);
             }
         }
+        finder.report.notes.print(streams)?;
         // Without a store, only statuses remember the gateways that were removed.
         if clients
             .iter()

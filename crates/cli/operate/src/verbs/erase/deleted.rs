@@ -4,7 +4,7 @@ use super::{Erasing, LEVELS, coverage::Gap, team::Team};
 use crate::{
     journals::{Gateways, Silent},
     namespace::Namespace,
-    verbs::find::Finder,
+    verbs::{filter::Filter, find::Finder},
 };
 use admin::erasure::CoverageRequest;
 use command::{Environment, Failure, Streams};
@@ -45,7 +45,12 @@ impl Erasing<'_> {
             }
             let api = api.clone();
             let namespace = Namespace { name, api };
-            let finder = Finder::new(namespace, journals, Vec::new(), &self.args.objects);
+            let finder = Finder::new(
+                namespace,
+                journals,
+                Vec::new(),
+                &Filter::of_objects(&self.args.objects),
+            );
             let mut team = Team::new(finder);
             self.coverage
                 .ask(&mut team.finder, &request, streams)

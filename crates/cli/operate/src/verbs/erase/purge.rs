@@ -70,11 +70,12 @@ pub(super) async fn purge(
             let result = client.purge(&PurgeRequest::default()).await;
             begun.extend(
                 report
-                    .answer((index, client), result, streams)?
+                    .answer((index, client), result)?
                     .map(|it| (client, it)),
             );
         }
     }
+    report.notes.print(streams)?;
     let seconds = begun.iter().map(|(_, it)| it.seconds_left).max();
     if let Some(seconds) = seconds.filter(|it| *it >= LONG_WAIT) {
         writeln!(

@@ -127,6 +127,7 @@ fn note_listed(events: &mut BTreeMap<EventName, Chosen>, name: &EventName, undel
 
 impl Team {
     pub(super) fn new(mut finder: Finder) -> Self {
+        finder.shows_progress = true;
         // Local journals go first, so that an event that moves into a stored one meanwhile is found there.
         finder.journals.clients.reverse();
         for client in &mut finder.journals.clients {
@@ -176,10 +177,9 @@ impl Team {
                 add(&mut self.events, event);
             }
         };
-        finder
-            .in_journals(&query, &UNDELIVERED, streams, &mut add)
-            .await?;
-        finder.in_histories(&query, streams, add).await
+        finder.in_journals(&query, &UNDELIVERED, &mut add).await?;
+        finder.in_histories(&query, add).await?;
+        Ok(finder.print_notes(streams)?)
     }
 
     pub(super) async fn choose_by_ids(
@@ -187,16 +187,16 @@ impl Team {
         ids: impl Iterator<Item = &str> + Clone,
         streams: &mut Streams<'_>,
     ) -> Result<(), Failure> {
-        self.finder.locate(ids.clone(), streams).await?;
+        self.finder.locate(ids.clone()).await?;
         let mut partly_found = BTreeSet::new();
         for id in ids {
             partly_found.extend(self.choose_by_id(id, streams).await?);
         }
         let searched = std::mem::take(&mut self.finder.report.searched);
         let event_ids: Vec<_> = partly_found.iter().map(|(_, id)| id.as_str()).collect();
-        self.finder.locate(event_ids.into_iter(), streams).await?;
+        self.finder.locate(event_ids.into_iter()).await?;
         for (ingestor, event_id) in &partly_found {
-            for (key, event) in self.finder.candidates(event_id, streams).await?.by_key {
+            for (key, event) in self.finder.candidates(event_id).await?.by_key {
                 if (&key.ingestor, &key.event_id) == (ingestor, event_id) {
                     add(&mut self.events, event);
                 }
@@ -204,7 +204,7 @@ impl Team {
         }
         // Both searches have looked at the same copies.
         self.finder.report.searched = searched.max(self.finder.report.searched);
-        Ok(())
+        Ok(self.finder.print_notes(streams)?)
     }
 
     /// Returns the Ingestor and the event's id, unless `id` is that. Other ids find only one of the times that it came.
@@ -213,7 +213,8 @@ impl Team {
         id: &str,
         streams: &mut Streams<'_>,
     ) -> Result<Option<(String, String)>, Failure> {
-        let found = self.finder.candidates(id, streams).await?.by_key;
+        let found = self.finder.candidates(id).await?.by_key;
+        self.finder.print_notes(streams)?;
         let keys = found
             .keys()
             .map(|it| (it.ingestor.clone(), it.event_id.clone()));
@@ -301,21 +302,18 @@ impl Team {
             let mut query = Query::default();
             query.selection.clone_from(selection);
             query.selection.ingestor.clone_from(&finder.ingestor);
-            finder
-                .in_journals(&query, &UNDELIVERED, streams, &mut note)
-                .await?;
-            return finder.in_histories(&query, streams, note).await;
+            finder.in_journals(&query, &UNDELIVERED, &mut note).await?;
+            finder.in_histories(&query, note).await?;
+            return Ok(finder.print_notes(streams)?);
         }
         finder.located.clear();
-        finder
-            .locate(ids.iter().map(String::as_str), streams)
-            .await?;
+        finder.locate(ids.iter().map(String::as_str)).await?;
         for id in &ids {
-            for (key, event) in finder.candidates(id, streams).await?.by_key {
+            for (key, event) in finder.candidates(id).await?.by_key {
                 note(key.journal, event);
             }
         }
-        Ok(())
+        Ok(finder.print_notes(streams)?)
     }
 
     async fn ask_all(
@@ -335,9 +333,8 @@ impl Team {
             status.show(progress);
             let result = ask(client, request).await;
             status.clear();
-            let answer = report
-                .answer((index, client), result, streams)?
-                .unwrap_or_default();
+            let answer = report.answer((index, client), result)?.unwrap_or_default();
+            report.notes.print(streams)?;
             self.ids_expire_at = self.ids_expire_at.max(answer.ids_expire_at);
             for open in answer.undelivered {
                 let event = request.events.get(open.event);
