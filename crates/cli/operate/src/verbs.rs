@@ -2,7 +2,7 @@
 //! `suspend` and `resume` (ADR 0050).
 //!
 //! ```text
-//!  filter ─▶ find: histories, waiting events, dead letters ─┬─▶ list ─▶ get, describe, the console
+//!  filter ─▶ find: histories, waiting events, dead letters ─┬─▶ list ─▶ get, and in pages the console
 //!            lookup: the same for one id                    └─▶ plan ─▶ question ─▶ change
 //! ```
 
@@ -17,11 +17,13 @@ mod ingestors;
 mod journals;
 mod last_refusal;
 mod list;
-mod lookup;
+pub mod lookup;
 mod merged;
 mod newest_first;
+pub mod paging;
 mod plan;
 mod print;
+pub mod state;
 pub mod suspend;
 
 pub(crate) use self::filter::EventFlags;

@@ -1,6 +1,12 @@
 //! `zen-fabric describe`, and its kind `event`: one event with its payload, its attempts, and what happens to it next.
 
-use super::{ObjectFlags, filter::Filter, find::Finder, last_refusal, merged::are_copies};
+use super::{
+    ObjectFlags,
+    filter::Filter,
+    find::Finder,
+    last_refusal,
+    lookup::{Acceptance, Extent},
+};
 use crate::{history::describe::describe, namespace::NamespaceFlags, session::Levels};
 use admin::{audit::ref_of, history::KeptRequest};
 use command::{Environment, Exit, Failure, Streams, output::Format};
@@ -64,19 +70,10 @@ pub async fn run(
         streams,
     )
     .await?;
-    let events = finder.describe(id).await;
+    let events = finder.describe(id, Extent::Whole).await;
     finder.print_notes(streams)?;
-    let events = events?;
-    let heading = |(earlier, event): (&KeptRequest, &KeptRequest)| {
-        if are_copies(earlier, event) {
-            "\nAnother journal has a second copy:\n\n"
-        } else {
-            "\nThe event was accepted again:\n\n"
-        }
-    };
-    let later = events.iter().zip(events.iter().skip(1)).map(heading);
-    let headings: Vec<_> = std::iter::once("").chain(later).collect();
-    for (heading, event) in headings.into_iter().zip(events) {
+    for Acceptance { heading, event } in events?.into_result()? {
+        let heading = heading.map(|it| format!("\n{it}:\n\n")).unwrap_or_default();
         match output {
             Format::Json => streams.print_json_line(&WithRef {
                 r#ref: ref_of(&event.event_id),

@@ -9,6 +9,7 @@ use super::{
     filter::Filter,
     ingestors::{IngestorInfo, list_ingestors},
     name_of,
+    paging::{Bounds, Cursor},
 };
 use crate::{
     gateways::why_left_out,
@@ -36,6 +37,10 @@ pub(super) struct Query {
     pub(super) payloads: bool,
     /// Number of events after which a source that has the newest first isn't read on.
     pub(super) limit: Option<usize>,
+    /// Set if the search is for one page of a list.
+    pub(super) page: Option<Bounds>,
+    /// Keeps off the routes that can read payloads, of which gateways log each use.
+    pub(super) avoids_payloads: bool,
 }
 
 /// Searches one namespace. It prints nothing, and collects notes instead.
@@ -71,6 +76,8 @@ pub(super) struct Report {
     pub(super) unjudged: u64,
     /// For events of histories, by their `id`: which of a list of ids they have.
     pub(super) matched_ids: BTreeMap<String, BTreeSet<String>>,
+    /// The newest place at which a source has stopped before its end.
+    pub(super) complete_from: Option<Cursor>,
 }
 
 impl Report {
@@ -88,6 +95,10 @@ impl Report {
         self.notes.push(Note::LeftOut { source, reason });
         self.left_out.insert(index);
         Ok(None)
+    }
+
+    pub(super) fn stop_at(&mut self, place: Cursor) {
+        self.complete_from = self.complete_from.take().max(Some(place));
     }
 
     pub(super) fn is_complete(&self) -> bool {
@@ -224,13 +235,23 @@ impl Finder {
             .find_map(Client::why_no_payloads)
     }
 
-    /// Returns a Destination's name with the host of its service, since it is often named after the sender.
-    pub(super) fn with_host(&self, destination: &str) -> String {
-        match self
-            .ingestors
+    /// Returns the host of a Destination's service, as far as a status has it.
+    pub fn host_of(&self, destination: &str) -> Option<&String> {
+        self.ingestors
             .iter()
             .find_map(|it| it.hosts.get(destination))
-        {
+    }
+
+    /// Returns the names of the namespace's Ingestors, each with those of its Destinations.
+    pub fn forwarding(&self) -> impl Iterator<Item = (&String, &[String])> {
+        self.ingestors
+            .iter()
+            .map(|it| (&it.name, it.destinations.as_slice()))
+    }
+
+    /// Returns a Destination's name with the host of its service, since it is often named after the sender.
+    pub(super) fn with_host(&self, destination: &str) -> String {
+        match self.host_of(destination) {
             Some(host) => format!("{destination} ({host})"),
             None => destination.to_owned(),
         }

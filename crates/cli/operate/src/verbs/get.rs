@@ -121,10 +121,11 @@ pub async fn run(
     };
     let mut query = Query {
         selection: filter.selection.clone(),
-        id: None,
+
         payloads: args.payloads,
         // One more shows whether any is left out.
         limit: (args.limit > 0).then(|| args.limit.saturating_add(1)),
+        ..Query::default()
     };
     let levels = if args.payloads || query.selection.condition.is_some() {
         Levels::exactly(Level::Payloads)

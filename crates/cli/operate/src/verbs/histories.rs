@@ -1,12 +1,15 @@
 //! Searches the histories of a namespace in rounds. Each round asks all journals at once.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, time::Duration};
 
 use futures::future::join_all;
 use http::StatusCode;
 use jiff::Timestamp;
 
-use super::find::{Finder, Query};
+use super::{
+    find::{Finder, Query},
+    paging::Cursor,
+};
 use crate::{
     process::{Client, Error},
     terminal::StatusLine,
@@ -17,6 +20,12 @@ use admin::{
 };
 use command::Failure;
 
+/// Time by which a history may have an event behind an older one.
+pub(super) const DISORDER: Duration = Duration::from_secs(2);
+
+/// Number of events that a page asks for beyond its limit, so that one answer mostly settles its last millisecond.
+const SPARE_EVENTS: usize = 16;
+
 /// One Ingestor's history in one journal.
 #[derive(Clone)]
 struct Source {
@@ -25,6 +34,8 @@ struct Source {
     cursor: Option<u64>,
     reached: Timestamp,
     found: usize,
+    /// The time of the last event that was found, and how many have it.
+    last_moment: (Timestamp, usize),
 }
 
 /// The part of a search at one journal.
@@ -44,6 +55,22 @@ pub(super) struct HistorySearch<'a> {
     status: Option<StatusLine>,
 }
 
+impl Source {
+    fn count(&mut self, event: &KeptRequest) {
+        self.found += 1;
+        if self.last_moment.0 != event.accepted_at {
+            self.last_moment = (event.accepted_at, 0);
+        }
+        self.last_moment.1 += 1;
+    }
+
+    /// A page takes only whole milliseconds, since the next one would else lack the rest of the last.
+    fn has_enough(&self, query: &Query) -> bool {
+        let unsettled = query.page.as_ref().map_or(0, |_| self.last_moment.1);
+        query.limit.is_some_and(|it| self.found - unsettled >= it)
+    }
+}
+
 impl JournalSearch {
     /// Returns the next pages of the first sources.
     async fn next_pages(
@@ -54,7 +81,8 @@ impl JournalSearch {
         let Some(first) = self.sources.front() else {
             return Ok(Vec::new());
         };
-        let has_only_ids = query.id.is_some() || !query.selection.any_id.is_empty();
+        let has_only_ids =
+            query.avoids_payloads || query.id.is_some() || !query.selection.any_id.is_empty();
         let unasked = self.sources.iter().take_while(|it| it.cursor.is_none());
         let ingestors: Vec<_> = unasked
             .take(MAX_INGESTORS)
@@ -92,10 +120,11 @@ impl JournalSearch {
 
 impl<'a> HistorySearch<'a> {
     pub(super) fn new(finder: &Finder, query: &'a Query) -> Self {
+        let spare = query.page.as_ref().map_or(0, |_| SPARE_EVENTS);
         let mut request = SearchRequest {
             selection: query.selection.clone(),
             cursor: None,
-            limit: query.limit,
+            limit: query.limit.map(|it| it.saturating_add(spare)),
             payloads: query.payloads,
         };
         request.selection.types = finder
@@ -117,6 +146,7 @@ impl<'a> HistorySearch<'a> {
                     cursor: None,
                     reached: Timestamp::MAX,
                     found: 0,
+                    last_moment: (Timestamp::MAX, 0),
                 });
             JournalSearch {
                 request: request.clone(),
@@ -169,11 +199,18 @@ impl<'a> HistorySearch<'a> {
             for (mut source, page) in asked.into_iter().zip(pages) {
                 let events = finder.take_page(index, &mut source, page, query);
                 for event in events.into_iter().filter_map(|it| finder.narrow(it, query)) {
-                    source.found += 1;
-                    self.found += 1;
-                    each(index, event);
+                    if query.is_on_page(&event) {
+                        source.count(&event);
+                        self.found += 1;
+                        each(index, event);
+                    }
                 }
-                if source.cursor.is_some() && query.limit.is_none_or(|it| source.found < it) {
+                if source.cursor.is_none() {
+                    continue;
+                }
+                if source.has_enough(query) {
+                    finder.report.stop_at(Cursor::after(source.last_moment.0));
+                } else {
                     let place = journal
                         .sources
                         .partition_point(|it| it.reached >= source.reached);
@@ -193,7 +230,12 @@ impl Finder {
         mut each: impl FnMut(usize, KeptRequest),
     ) -> Result<(), Failure> {
         let mut search = HistorySearch::new(self, query);
-        while search.reached().is_some() {
+        while let Some(reached) = search.reached() {
+            let late = query.page.as_ref().filter(|it| it.is_late());
+            if let Some(place) = late.and_then(|it| it.pause_at(reached)) {
+                self.report.stop_at(place);
+                break;
+            }
             search.next_round(self, &mut each).await?;
         }
         Ok(())

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use jiff::Timestamp;
 
-use super::find::{Finder, Query};
+use super::{
+    find::{Finder, Query, Report},
+    paging::Cursor,
+};
 use crate::process::Client;
 use admin::{
     history::{KeptRequest, Outcome},
@@ -36,6 +39,45 @@ impl Listing<'_> {
         let whole = self.found.iter().filter(|(at, ..)| Some(at) > oldest);
         self.is_newest_first() && whole.count() >= limit
     }
+
+    /// Returns the time of the next event that it would look at. A search by content doesn't tell how far it has come.
+    async fn reached(&self) -> Option<Timestamp> {
+        let mut request = self.request.clone();
+        let selection = &mut request.selection;
+        (selection.since, selection.contains, selection.condition) = (None, None, None);
+        request.newest = request.newest.map(|_| 1);
+        // The search's own next request reports a failure.
+        let answer = self.client.undelivered(&request).await.ok()?;
+        answer.events.iter().map(|it| it.accepted_at).max()
+    }
+
+    /// Returns the place up to which it is complete, if it may stop there.
+    async fn stop(&self, query: &Query) -> Option<Cursor> {
+        if query.limit.is_some_and(|limit| self.has_newest(limit)) {
+            return self.found.first().map(|(at, ..)| Cursor::after(*at));
+        }
+        let late = query.page.as_ref().filter(|it| it.is_late())?;
+        late.pause_at(self.reached().await?)
+    }
+}
+
+/// Returns the listings that go on, and notes where the others have stopped.
+async fn unfinished<'a>(
+    listings: Vec<Listing<'a>>,
+    query: &Query,
+    report: &mut Report,
+) -> Vec<Listing<'a>> {
+    let mut open = Vec::new();
+    for listing in listings {
+        if listing.request.cursor.is_none() {
+            continue;
+        }
+        match listing.stop(query).await {
+            Some(place) => report.stop_at(place),
+            None => open.push(listing),
+        }
+    }
+    open
 }
 
 impl Finder {
@@ -58,8 +100,9 @@ impl Finder {
         }
         let is_wanted = |it: &KeptRequest| {
             let wanted = self.event_type.as_ref();
-            wanted.is_none_or(|types| types.matches(it.event_type.as_deref()))
-                || of_type.contains(&(it.ingestor.clone(), it.event_id.clone()))
+            let has_type = wanted.is_none_or(|types| types.matches(it.event_type.as_deref()))
+                || of_type.contains(&(it.ingestor.clone(), it.event_id.clone()));
+            has_type && query.is_on_page(it)
         };
         let clients: Vec<_> = self.journals.clients.iter().enumerate().collect();
         // An erasure asks in the order in which events move, so that it misses none in between.
@@ -102,10 +145,7 @@ impl Finder {
                             each(listing.index, event);
                         }
                     }
-                    open.retain(|it| {
-                        it.request.cursor.is_some()
-                            && !query.limit.is_some_and(|limit| it.has_newest(limit))
-                    });
+                    open = unfinished(open, query, &mut self.report).await;
                 }
             }
         }

@@ -7,7 +7,7 @@ use std::{
 
 use super::{
     find::{Finder, Query, UNDELIVERED},
-    merged::{EventKey, MergedEvents},
+    merged::{EventKey, MergedEvents, are_copies},
     name_of,
 };
 use crate::{events::one_line, terminal::table};
@@ -20,6 +20,39 @@ use command::Failure;
 
 /// Limit for the ids of one request, which may have 256 KiB.
 pub(super) const MAX_ID_BYTES: usize = 128 << 10;
+
+/// How much of an event to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    Deliveries,
+    /// Also its payload, if the user may see that.
+    Whole,
+}
+
+/// What a search for an id has found.
+#[derive(Debug)]
+pub enum Found<T> {
+    Event(T),
+    /// No event has the id, or several do. It says which, and what to do.
+    Nothing(Failure),
+}
+
+/// An event, as one journal has accepted it at one time.
+#[derive(Debug)]
+pub struct Acceptance {
+    /// Says why there is one more. The first has none.
+    pub heading: Option<&'static str>,
+    pub event: KeptRequest,
+}
+
+impl<T> Found<T> {
+    pub(super) fn into_result(self) -> Result<T, Failure> {
+        match self {
+            Self::Event(event) => Ok(event),
+            Self::Nothing(why) => Err(why),
+        }
+    }
+}
 
 impl MergedEvents {
     /// Marks the dead letters as sent whose `webhook-id` another gateway has delivered. This needs the attempts.
@@ -44,11 +77,29 @@ impl MergedEvents {
 }
 
 impl Finder {
-    /// Returns all that the user may see of an event, once for each time that a gateway has accepted it, the oldest first.
-    pub async fn describe(&mut self, id: &str) -> Result<Vec<KeptRequest>, Failure> {
-        let payloads = self.why_no_payloads().is_none();
-        let events = self.look_up(id, payloads).await?;
-        Ok(events.by_key.into_values().collect())
+    /// Returns an event with its attempts, the oldest acceptance first.
+    pub async fn describe(
+        &mut self,
+        id: &str,
+        extent: Extent,
+    ) -> Result<Found<Vec<Acceptance>>, Failure> {
+        let payloads = extent == Extent::Whole && self.why_no_payloads().is_none();
+        let events = match self.find_event(id, payloads).await? {
+            Found::Event(events) => events,
+            Found::Nothing(why) => return Ok(Found::Nothing(why)),
+        };
+        let mut all: Vec<Acceptance> = Vec::new();
+        for event in events.by_key.into_values() {
+            let heading = all.last().map(|earlier| {
+                if are_copies(&earlier.event, &event) {
+                    "Another journal has a second copy"
+                } else {
+                    "The event was accepted again"
+                }
+            });
+            all.push(Acceptance { heading, event });
+        }
+        Ok(Found::Event(all))
     }
 
     /// Returns the event with its attempts, once for each time that a gateway has accepted it.
@@ -57,17 +108,30 @@ impl Finder {
         id: &str,
         payloads: bool,
     ) -> Result<MergedEvents, Failure> {
+        self.find_event(id, payloads).await?.into_result()
+    }
+
+    async fn find_event(
+        &mut self,
+        id: &str,
+        payloads: bool,
+    ) -> Result<Found<MergedEvents>, Failure> {
+        let nothing = |why: String| Ok(Found::Nothing(why.into()));
         let candidates = self.candidates(id).await?.by_key;
         self.report.notes.summarize(self.since);
         let Some(first) = candidates.keys().next() else {
             let namespace = self.namespace.name.clone();
             if self.report.notes.is_late {
-                return Err(format!("cannot tell yet whether the namespace {namespace} has an event {id}: try again in a moment").into());
+                return nothing(format!(
+                    "cannot tell yet whether the namespace {namespace} has an event {id}: try again in a moment"
+                ));
             }
-            self.explain_empty_result()?;
-            return Err(format!(
+            if let Err(typo) = self.explain_empty_result() {
+                return Ok(Found::Nothing(typo));
+            }
+            return nothing(format!(
                 "found no event {id} in the namespace {namespace}. `zen-fabric get events -n {namespace} --contains {id}` also searches payloads and headers"
-            ).into());
+            ));
         };
         let is_other =
             |key: &EventKey| (&key.ingestor, &key.event_id) != (&first.ingestor, &first.event_id);
@@ -83,11 +147,10 @@ impl Finder {
             });
             let table = table(["ID", "INGESTOR", "EVENT", "ACCEPTED"], rows);
             let advice = "add --ingestor, or use one of these ids";
-            return Err(format!(
+            return nothing(format!(
                 "several events have the id {id}: {advice}\n{}",
                 table.trim_end()
-            )
-            .into());
+            ));
         }
         let (mut events, mut query) = (MergedEvents::default(), Query::default());
         query.selection.ingestor.clone_from(&first.ingestor);
@@ -101,11 +164,11 @@ impl Finder {
         }
         events.by_key.retain(|key, _| !is_other(key));
         if events.by_key.is_empty() {
-            return Err(
-                format!("the event {id} has left the journal, and no history has it").into(),
-            );
+            return nothing(format!(
+                "the event {id} has left the journal, and no history has it"
+            ));
         }
-        Ok(events)
+        Ok(Found::Event(events))
     }
 
     /// Searches for many ids at once, so that [`Self::candidates`] needn't search for each.

@@ -1,18 +1,13 @@
 //! Prints the events of a long search while it runs, each as soon as all histories have passed its time.
 
-use std::time::Duration;
-
 use super::{
     find::{Finder, Query, UNDELIVERED},
-    histories::HistorySearch,
+    histories::{DISORDER, HistorySearch},
     merged::{MergedEvents, fold_copies},
     print::Printer,
 };
 use admin::history::KeptRequest;
 use command::{Failure, Streams};
-
-/// Time by which a history may have an event behind an older one.
-const DISORDER: Duration = Duration::from_secs(2);
 
 impl Finder {
     /// Returns the events, the oldest first. The one that reaches the query's limit isn't printed.

@@ -4,10 +4,7 @@ use std::collections::HashSet;
 
 use jiff::Timestamp;
 
-use super::{
-    name_of,
-    plan::{is_cancelled, is_settled_twin},
-};
+use super::{name_of, state::why_settled};
 use crate::{events::one_line, terminal::or_dash};
 use admin::{
     history::{Delivery, KeptRequest},
@@ -135,9 +132,7 @@ fn row(
     delivery: Option<&Delivery>,
     now: Timestamp,
 ) -> [String; COLUMNS.len()] {
-    let state = delivery.map(|it| match &it.reason {
-        Some(_) if is_settled_twin(it) => format!("{} (twin retried)", it.outcome.as_str()),
-        Some(_) if is_cancelled(it) => format!("{} (cancelled)", it.outcome.as_str()),
+    let state = delivery.map(|it| match why_settled(it).or(it.reason.as_deref()) {
         Some(reason) => format!("{} ({reason})", it.outcome.as_str()),
         None => it.outcome.as_str().to_owned(),
     });
