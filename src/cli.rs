@@ -226,7 +226,10 @@ fn dispatch(
         Command::Events(args) => block_on(events::run(&args, &environment, streams)),
         Command::History(args) => block_on(history::run(&args, &environment, streams)),
         Command::Listen(args) => block_on(listen::run(&args, &environment, streams)),
-        Command::Ui(args) => block_on(ui::run(&args, &environment, streams)),
+        Command::Ui(args) => match &args.hosted {
+            Some(file) => console::hosted::run(file, &args.team, &environment),
+            None => block_on(ui::run(&args, &environment, streams)),
+        },
         Command::Relay => block_on(locate::relay::run(&environment, streams)),
         Command::Page(args) => page::run(&args, &environment, streams),
         Command::Ring(args) => block_on(ring::run(&args, &environment, streams)),

@@ -14,6 +14,7 @@ pub mod answer;
 pub mod caller;
 mod files;
 mod guards;
+pub mod hosted;
 mod kept;
 mod me;
 pub mod own;

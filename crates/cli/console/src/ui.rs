@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, SocketAddr},
+    path::PathBuf,
     sync::Arc,
 };
 
@@ -36,8 +37,11 @@ pub struct Args {
     /// Further namespaces to switch to, with commas between them [default: without -n, all whose Ingestors you may list]
     #[arg(long, value_name = "NAMESPACES", value_delimiter = ',')]
     also: Vec<String>,
+    /// Serve everybody whom a login proxy lets in, with the settings in this file. The chart does that for ui.enabled
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["port", "output", "also", "namespace", "data_dir"])]
+    pub hosted: Option<PathBuf>,
     #[command(flatten)]
-    team: TeamFlags,
+    pub team: TeamFlags,
 }
 
 /// Serves the page until the process is stopped.
