@@ -4,7 +4,7 @@ pub mod outcome;
 pub mod plan;
 pub mod record;
 
-use std::io;
+use std::{io, time::Duration};
 
 use kube::Client;
 
@@ -21,6 +21,9 @@ use command::{
     output::Format,
 };
 use ops::kube::call;
+
+/// After this time, the command says how to follow the remediation.
+const WAIT_FOR_OUTCOME: Duration = Duration::from_secs(10);
 
 /// The arguments of `zen-fabric approve`.
 #[derive(clap::Args, Debug)]
@@ -103,10 +106,17 @@ async fn decide(
     let seen = Seen::of(&remediation);
     let generation = match record::record(client, (namespace, name), &seen, decision).await {
         // Unwrapped, so that the program recognizes refused credentials.
-        Err(NotRecorded::Api(failure)) => return Err(failure.into()),
+        Err(NotRecorded::Api(failure)) => return Err((*failure).into()),
         recorded => recorded?,
     };
-    let outcome = await_outcome(client, (namespace, name), decision, generation).await?;
+    let outcome = await_outcome(
+        client,
+        (namespace, name),
+        decision,
+        generation,
+        WAIT_FOR_OUTCOME,
+    )
+    .await?;
     writeln!(streams.out, "{outcome}")?;
     if matches!(outcome, Outcome::Continues(_)) {
         writeln!(

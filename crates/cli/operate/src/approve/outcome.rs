@@ -11,9 +11,8 @@ use api::{
 };
 use ops::kube::{call, failure::Failure};
 
-/// Interval at which the remediation is read after the decision, for 10 seconds at most.
+/// Interval at which the remediation is read after the decision.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-const MAX_POLLS: usize = 40;
 
 /// What has come of a decision. Each text is a line for the person who has decided.
 #[derive(Debug, serde::Serialize)]
@@ -34,12 +33,13 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// Waits up to 10 seconds until a core has acted on the decision that came with `generation`.
+/// Waits up to `patience` until a core has acted on the decision that came with `generation`.
 pub async fn await_outcome(
     client: &Client,
     (namespace, name): (&str, &str),
     decision: Decision,
     generation: Option<i64>,
+    patience: Duration,
 ) -> Result<Outcome, Failure> {
     let expected = match decision {
         Decision::Approve => Phase::Succeeded,
@@ -47,7 +47,7 @@ pub async fn await_outcome(
         Decision::Undo => Phase::Undone,
     };
     let mut condition = String::new();
-    for _ in 0..MAX_POLLS {
+    for _ in 0..patience.as_millis() / POLL_INTERVAL.as_millis() {
         tokio::time::sleep(POLL_INTERVAL).await;
         let remediation: ZenAgentRemediation = call::get(client, Some(namespace), name).await?;
         let status = remediation.status.unwrap_or_default();

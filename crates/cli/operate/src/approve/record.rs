@@ -9,7 +9,7 @@ use api::{
     ZenAgentRemediation,
     remediation::{Approval, Decision},
 };
-use command::cluster;
+use command::{cluster, user::own_name};
 use ops::kube::{call, failure::Failure as ApiFailure};
 
 /// Number of tries when others write between a read and the patch. A core writes a proposal's status only on a change.
@@ -47,7 +47,13 @@ pub enum NotRecorded {
     NotAllowed(#[from] NotAllowed),
     /// A request has failed. Unless the API server has refused it, the decision may be recorded.
     #[error(transparent)]
-    Api(#[from] ApiFailure),
+    Api(Box<ApiFailure>),
+}
+
+impl From<ApiFailure> for NotRecorded {
+    fn from(failure: ApiFailure) -> Self {
+        Self::Api(Box::new(failure))
+    }
 }
 
 impl Seen {
@@ -99,7 +105,7 @@ pub async fn record(
     let approval = Approval {
         decision,
         plan: seen.digest.clone(),
-        by: current_user(client).await?,
+        by: own_name(client).await?,
     };
     let mut tries = 1;
     loop {
@@ -140,17 +146,4 @@ async fn write(
 fn full_name(remediation: &ZenAgentRemediation) -> String {
     let namespace = remediation.namespace().unwrap_or_default();
     format!("{namespace}/{}", remediation.name_any())
-}
-
-/// Returns the user's name, as the API server knows it; `dev` for the API of `dev`, which has no users.
-async fn current_user(client: &Client) -> Result<String, ApiFailure> {
-    let uri = "/apis/authentication.k8s.io/v1/selfsubjectreviews".to_owned();
-    let review = json!({
-        "apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview",
-    });
-    match cluster::create(client, "your name".to_owned(), uri, &review).await {
-        Ok(review) => Ok(cluster::text_at(&review, "/status/userInfo/username").to_owned()),
-        Err(failure) if failure.cause.code() == Some(404) => Ok("dev".to_owned()),
-        Err(failure) => Err(failure),
-    }
 }
