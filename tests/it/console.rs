@@ -1,5 +1,6 @@
 //! Tests the web UI's server by its routes. `page.rs` tests its scripts in a browser.
 
+mod findings;
 mod frame;
 pub(crate) mod hosted;
 

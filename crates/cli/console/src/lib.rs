@@ -13,6 +13,7 @@
 pub mod answer;
 pub mod caller;
 mod files;
+mod findings;
 mod guards;
 pub mod hosted;
 mod kept;

@@ -2,7 +2,6 @@
 //!
 //! ```text
 //!  browser ─┬─▶ ui ───────────────────────▶ the user, and the statuses of a namespace
-//!           ├─▶ findings ─────────────────▶ Observations, remediations, rules
 //!           ├─▶ (proxy, in `ui`) ─▶ team ─▶ traffic, history, dead letters, taps
 //!           └─▶ server, on admin ports ───▶ trial (Mapping), health (Objects), fleet
 //! ```
@@ -11,7 +10,6 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-mod findings;
 pub mod fleet;
 mod health;
 mod letters;

@@ -183,13 +183,10 @@ impl Viewer {
             })
         };
         let viewer = Arc::new(self);
-        let has_findings = viewer.cluster_flags.is_some();
-        let findings = has_findings.then(|| crate::findings::routes(Arc::clone(&viewer)));
         Router::new()
             .route("/ui/context", get(context))
             .route("/ui/objects", get(objects))
             .with_state(viewer)
-            .merge(findings.unwrap_or_default())
     }
 
     /// Returns the first objects of a kind, and whether there are more.
