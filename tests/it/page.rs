@@ -29,6 +29,12 @@ fn node_command(packages: &str, scenario: &str, argument: &str) -> Command {
 
 #[test]
 #[ignore = "needs npm and chromium: make test-ignored"]
+fn a_link_on_a_phone_leads_to_an_approval_in_two_taps() {
+    run_in_browser("approval.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
+}
+
+#[test]
+#[ignore = "needs npm and chromium: make test-long"]
 fn a_security_team_sees_findings_and_proposals() {
     let kubectl = provided::find("kubectl").unwrap();
     let mut path = kubectl.parent().unwrap().as_os_str().to_owned();

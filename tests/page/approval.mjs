@@ -29,10 +29,10 @@ const propose = async (shop, name, action) => {
  * @param {Shop} shop
  * @param {string} name
  */
-const statusOf = async (shop, name) => (await shop.read(`${REMEDIATIONS}/${name}`)).status;
+const statusOf = async (shop, name) => (await shop.kube('GET', `${REMEDIATIONS}/${name}`)).status;
 
 /** @param {Shop} shop */
-const doorOf = async shop => (await shop.read('/api/v1/namespaces/shop/configmaps/colors')).data.door;
+const doorOf = async shop => (await shop.kube('GET', '/api/v1/namespaces/shop/configmaps/colors')).data.door;
 
 /**
  * @param {Page | Locator} within
@@ -86,7 +86,7 @@ const confirmsAChangedPlanAgain = async (page, shop) => {
   await propose(shop, 'paint', { patch: 'data: { door: red }' });
   await followLink(page, shop, 'paint');
   await button(page, 'Approve…').tap();
-  await shop.kube('DELETE', `${REMEDIATIONS}/paint`, {});
+  await shop.kube('DELETE', `${REMEDIATIONS}/paint`);
   await until('another remediation of that name', async () => {
     await propose(shop, 'paint', { patch: 'data: { door: black }' });
     return true;
@@ -96,7 +96,7 @@ const confirmsAChangedPlanAgain = async (page, shop) => {
   await button(dialog, 'Approve').tap();
   await dialog.getByText('was deleted and created again').waitFor();
   await dialog.getByText('{"data":{"door":"black"}}').waitFor();
-  assert.equal((await shop.read(`${REMEDIATIONS}/paint`)).spec.approval, undefined);
+  assert.equal((await shop.kube('GET', `${REMEDIATIONS}/paint`)).spec.approval, undefined);
   await button(dialog, 'Approve').tap();
   await until('the new plan is carried out', async () => (await doorOf(shop)) === 'black');
 };

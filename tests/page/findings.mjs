@@ -19,11 +19,11 @@ import { recordAnswers } from './types.mjs';
  */
 
 const ANSWERS = {
-  '/observations$': 'finding-answers.js#ObservationList',
-  '/observations/[^/]+$': 'finding-answers.js#OpenObservation',
-  '/remediations$': 'finding-answers.js#RemediationList',
-  '/remediations/[^/]+$': 'finding-answers.js#OpenRemediation',
-  '/rules$': 'finding-answers.js#RuleList',
+  '/observations': 'finding-answers.js#ObservationList',
+  '/observations/[^/]+': 'finding-answers.js#OpenObservation',
+  '/remediations': 'finding-answers.js#RemediationList',
+  '/remediations/[^/]+': 'finding-answers.js#OpenRemediation',
+  '/rules': 'finding-answers.js#RuleList',
 };
 
 /**
@@ -183,7 +183,13 @@ const worksWithoutGatewaysAndKeepsTextAsText = async (page, shop) => {
   const hostile = '<img src=x onerror=alert(1)>\u001b[2J';
   const name = 'payments-reconciliation-worker-for-the-european-union-blue-7d9f8c6b5d-x2k4q';
   const resource = { kind: 'Pod', namespace: 'payments-production-europe-west-primary', name };
-  const spec = { source: 'falco', category: 'security', eventType: 'alert', detectedAt: '2026-03-01T10:00:00Z', resource };
+  const spec = {
+    source: 'falco',
+    category: 'security',
+    eventType: 'alert',
+    detectedAt: '2026-03-01T10:00:00Z',
+    resource,
+  };
   const details = { summary: `A shell was opened in ${name}`, container: 'istio-proxy', image: 'istio/proxyv2' };
   for (let number = 0; number < 100; number += 1) {
     await shop.create('Observation', `alert-${number}`, { ...spec, severity: 'high', details });

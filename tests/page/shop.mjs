@@ -151,7 +151,8 @@ export class Shop {
   /**
    * @param {string} method
    * @param {string} path
-   * @param {object} body
+   * @param {object} [body]
+   * @returns {Promise<any>}
    */
   async kube(method, path, body) {
     const config = await readFile(join(this.data, 'kubeconfig'), 'utf8');
@@ -161,7 +162,9 @@ export class Shop {
     const ca = Buffer.from(value('certificate-authority-data'), 'base64');
     const sent = request(value('server') + path, { method, headers, ca }).end(JSON.stringify(body));
     const [answer] = await once(sent, 'response');
-    assert.ok(answer.statusCode < 300, `${method} ${path}: ${await text(answer)}`);
+    const json = await text(answer);
+    assert.ok(answer.statusCode < 300, `${method} ${path}: ${json}`);
+    return JSON.parse(json);
   }
 
   /**

@@ -131,8 +131,14 @@ export class DecisionDialog extends Component {
     const confirm = h(Button, { key, class: irreversible ? 'danger' : 'primary', onClick: this.#confirm }, decision);
     return h(
       Dialog,
-      { title: `${decision} this change?`, onClose: closeDialog, dismiss: isSending ? 'Close' : 'Cancel', action: confirm },
-      problem && h('div', { role: 'alert' }, h(Notice, { tone: 'red', title: 'Look again' }, h(Prose, { text: problem }))),
+      {
+        title: `${decision} this change?`,
+        onClose: closeDialog,
+        dismiss: isSending ? 'Close' : 'Cancel',
+        action: confirm,
+      },
+      problem &&
+        h('div', { role: 'alert' }, h(Notice, { tone: 'red', title: 'Look again' }, h(Prose, { text: problem }))),
       h(Pending, remediation),
       plan && h(WholePlan, { plan }),
       irreversible && h(Notice, { tone: 'red', title: irreversible }),

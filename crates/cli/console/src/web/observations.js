@@ -52,7 +52,12 @@ const Filters = ({ parameters }) => {
   );
   const chips = Object.entries(FILTERS).map(([name, label]) => {
     const value = parameters[name];
-    const text = h('span', { class: 'cut' }, h('span', { class: 'unseen' }, 'Remove the filter '), `${label}: ${value}`);
+    const text = h(
+      'span',
+      { class: 'cut' },
+      h('span', { class: 'unseen' }, 'Remove the filter '),
+      `${label}: ${value}`,
+    );
     return value && h(FilterLink, { name, value, class: 'finding-chip' }, text, h(Icon, { name: 'close' }));
   });
   const search = { label: 'Search Observations', placeholder: 'CVE, rule, workload, image or summary' };
@@ -108,10 +113,18 @@ const drawNoRows = ({ listing, found, lacksIngestors }, { namespace, me }) =>
     NoRows,
     { listing, plural: 'Observations' },
     found.inOtherStates > 0 &&
-      h('a', { class: 'button', href: filtered({ states: 'all' }) }, `Show ${number(found.inOtherStates)} in other states`),
+      h(
+        'a',
+        { class: 'button', href: filtered({ states: 'all' }) },
+        `Show ${number(found.inOtherStates)} in other states`,
+      ),
     lacksIngestors === false && h('p', null, 'They appear here as soon as an Ingestor with a mapping reports any.'),
     lacksIngestors && [
-      h('p', null, 'An Ingestor with a mapping creates them. This prints one for Falco, and likewise for trivy or kyverno:'),
+      h(
+        'p',
+        null,
+        'An Ingestor with a mapping creates them. This prints one for Falco, and likewise for trivy or kyverno:',
+      ),
       h(Command, { text: `${me.commandPrefix} init falco -n ${namespace}` }),
     ],
   );

@@ -82,18 +82,13 @@ const drawRemediation = (remediation, namespace) => {
     ],
   });
   const commands = offers.map(
-    ({ decision, command }) => command && h(Command, { text: command, what: `the command to ${decision.toLowerCase()} it` }),
+    ({ decision, command }) =>
+      command && h(Command, { text: command, what: `the command to ${decision.toLowerCase()} it` }),
   );
   return h(
     Fragment,
     null,
-    h(
-      'section',
-      null,
-      h(Pending, remediation),
-      offers.length > 0 && h(Decisions, { namespace, remediation }),
-      about,
-    ),
+    h('section', null, h(Pending, remediation), offers.length > 0 && h(Decisions, { namespace, remediation }), about),
     grant && h(MissingPermission, { status, grant }),
     h(
       'section',

@@ -40,7 +40,11 @@ const drawRules = ({ found: { page } }) =>
       { title: 'Rule', class: 'wide', cell: drawName },
       { title: 'Made', class: 'number', cell: rule => number(rule.made) },
       { title: 'Failed', class: 'number', cell: rule => number(rule.failed) },
-      { title: 'Missed', class: 'number', cell: ({ missed }) => h('span', { class: missed ? 'red' : '' }, number(missed)) },
+      {
+        title: 'Missed',
+        class: 'number',
+        cell: ({ missed }) => h('span', { class: missed ? 'red' : '' }, number(missed)),
+      },
     ],
     foot: `${page.rows.length < page.total ? `The first ${page.rows.length} of ` : ''}${count(page.total, 'rule')}`,
   });

@@ -5,6 +5,8 @@
 // import: events
 
 // import: findings
+import { Observations } from './observations.js';
+import { Remediations } from './remediations.js';
 
 // import: changes
 
@@ -25,8 +27,8 @@ export const VIEWS = [
   //
   { name: 'events', title: 'Events', icon: 'list' },
   //
-  { name: 'observations', title: 'Observations', icon: 'eye' },
-  { name: 'remediations', title: 'Remediations', icon: 'shield' },
+  { name: 'observations', title: 'Observations', icon: 'eye', component: Observations },
+  { name: 'remediations', title: 'Remediations', icon: 'shield', component: Remediations },
   //
   { name: 'mapping', title: 'Mapping', icon: 'code' },
 ];
