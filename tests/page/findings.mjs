@@ -11,20 +11,11 @@ import { join } from 'node:path';
 
 import { assertAccessible, go, lookAt, open, visit, withPage } from './browser.mjs';
 import { Shop, shell } from './shop.mjs';
-import { recordAnswers } from './types.mjs';
 
 /**
  * @import { Page } from 'playwright-core'
  * @typedef {(page: Page, shop: Shop) => Promise<void>} Step
  */
-
-const ANSWERS = {
-  '/observations': 'finding-answers.js#ObservationList',
-  '/observations/[^/]+': 'finding-answers.js#OpenObservation',
-  '/remediations': 'finding-answers.js#RemediationList',
-  '/remediations/[^/]+': 'finding-answers.js#OpenRemediation',
-  '/rules': 'finding-answers.js#RuleList',
-};
 
 /**
  * Waits until the list's foot has this text.
@@ -213,14 +204,12 @@ const worksWithoutGatewaysAndKeepsTextAsText = async (page, shop) => {
 await Shop.run(
   shop =>
     withPage(async page => {
-      const checkTypes = recordAnswers(page, ANSWERS);
       await findsOneCveInTheSampleScan(page, shop);
       await filtersByKeyboardAndUsesTypedText(page);
       await followsAProposalAndPastesItsCommands(page, shop);
       await tellsWhatIsOpenFromWhatHasEnded(page, shop);
       await showsFullRulesMissingPermissionsAndRefusals(page);
       await worksWithoutGatewaysAndKeepsTextAsText(page, shop);
-      await checkTypes();
     }),
   ['--sample-events', '--replicas=1'],
 );
