@@ -23,6 +23,7 @@ mod newest_first;
 pub mod paging;
 mod plan;
 mod print;
+pub mod samples;
 pub mod state;
 pub mod suspend;
 

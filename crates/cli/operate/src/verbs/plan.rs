@@ -23,6 +23,9 @@ use decide::forward::owed::TeamState;
 /// State of a dead letter on which its entry's `when` has given no answer.
 pub(super) const WITHHELD: &str = "withheld";
 
+/// State of a dead letter that a user has marked as not needed.
+pub(super) const CANCELLED: &str = "cancelled";
+
 /// Deliveries that one kind of request to one journal changes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Batch {
@@ -149,6 +152,10 @@ pub(super) struct Plan {
     /// The id of the first delivery that is retried, by Destination and `webhook-id`.
     retried: HashMap<(String, String), String>,
     pub(super) twins: Twins,
+    /// When the newest of the chosen events was accepted.
+    pub(super) newest: Option<Timestamp>,
+    /// True if a chosen delivery has passed its Destination's `expireAfter`.
+    pub(super) has_expired: bool,
 }
 
 /// Returns whether `id` means one delivery, as a `webhook-id` and the id of a dead letter do.
@@ -165,11 +172,12 @@ impl Plan {
 
     /// Returns the number of chosen deliveries in each state.
     pub(super) fn states(&self) -> BTreeMap<&'static str, usize> {
-        let mut counts = BTreeMap::new();
-        for state in self.states.values() {
-            *counts.entry(*state).or_default() += 1;
-        }
-        counts
+        count_each(self.states.values())
+    }
+
+    pub(super) fn states_at(&self, destination: &str) -> BTreeMap<&'static str, usize> {
+        let own = self.states.iter().filter(|((_, it), _)| it == destination);
+        count_each(own.map(|(_, state)| state))
     }
 
     pub(super) fn leave_out(&mut self, batch: &Batch, unwanted: &HashSet<String>, why: LeftOut) {
@@ -259,6 +267,8 @@ impl Plan {
             return;
         }
         ids.push(own_id.clone());
+        self.newest = self.newest.max(Some(event.accepted_at));
+        self.has_expired |= has_reason(delivery, DestinationReason::Expired);
         let is_on_hold = delivery.outcome == Outcome::Waiting && delivery.reason.is_some();
         if verb == Verb::Retry && is_on_hold {
             let cause = delivery.message.clone().unwrap_or_default();
@@ -371,6 +381,14 @@ impl Plan {
     }
 }
 
+fn count_each<'a>(states: impl Iterator<Item = &'a &'static str>) -> BTreeMap<&'static str, usize> {
+    let mut counts = BTreeMap::new();
+    for state in states {
+        *counts.entry(*state).or_default() += 1;
+    }
+    counts
+}
+
 fn has_reason(delivery: &Delivery, reason: DestinationReason) -> bool {
     delivery.reason.as_deref() == Some(reason.as_str())
 }
@@ -387,7 +405,7 @@ pub(super) fn is_settled_twin(delivery: &Delivery) -> bool {
 
 fn state_of(delivery: &Delivery) -> &'static str {
     if is_cancelled(delivery) {
-        return "cancelled";
+        return CANCELLED;
     }
     let withheld = [
         DestinationReason::WhenFailed,

@@ -74,7 +74,7 @@ fn check_name(name: &str) -> Result<(), Failure> {
 }
 
 /// Changes the Destination `name`, and returns warnings.
-pub(crate) async fn set_enabled(
+pub async fn set_enabled(
     namespace: &Namespace,
     name: &str,
     enabled: bool,

@@ -4,9 +4,9 @@ use std::collections::HashSet;
 
 use kube::Api;
 
-use super::{Change, Verb};
+use super::{Change, Progress, Verb, Watcher};
 use crate::{
-    history::resend::queue_copies,
+    history::resend::Run,
     process::{Client, Error},
     verbs::{
         find::Finder,
@@ -18,7 +18,7 @@ use admin::{
     undelivered::MAX_IDS,
 };
 use api::Destination;
-use command::{Exit, Failure, Streams};
+use command::{Exit, Failure};
 use decide::forward::owed::RECEIVER_NAME;
 
 /// Returns the ids for which a request would queue nothing.
@@ -79,12 +79,12 @@ pub(super) async fn destinations_of(
     Ok(names)
 }
 
-impl Change<'_> {
+impl Change {
     fn request_for(&self, ingestor: &str, batch: &Batch) -> ResendRequest {
         let mut request = ResendRequest {
-            to: self.to.unwrap_or(&batch.destination).to_owned(),
-            run: self.run_name.clone(),
-            subscriber: self.subscriber.clone(),
+            to: self.receiver_of(batch).to_owned(),
+            run: self.request.run_name.clone(),
+            subscriber: self.request.subscriber.clone(),
             ..ResendRequest::default()
         };
         ingestor.clone_into(&mut request.selection.ingestor);
@@ -97,9 +97,9 @@ impl Change<'_> {
         let is_in_doubt = [Outcome::Skipped, Outcome::Waiting]
             .iter()
             .any(|it| states.contains_key(it.as_str()));
-        let why = if self.subscriber.is_some() {
+        let why = if self.request.subscriber.is_some() {
             LeftOut::NotLacking
-        } else if self.verb == Verb::Resend && is_in_doubt {
+        } else if self.request.verb == Verb::Resend && is_in_doubt {
             LeftOut::WhenFalse
         } else {
             return Ok(());
@@ -123,14 +123,29 @@ impl Change<'_> {
         ingestor: &str,
         batch: &Batch,
         newest_first: &[String],
-        streams: &mut Streams<'_>,
+        watcher: Watcher<'_>,
     ) -> Result<(), Failure> {
-        let mut request = self.request_for(ingestor, batch);
+        let (clients, mut request) = (
+            std::slice::from_ref(client),
+            self.request_for(ingestor, batch),
+        );
         for ids in newest_first.rchunks(MAX_IDS) {
             request.selection.ids = ids.to_vec();
-            let (queued, exit) = queue_copies(client, &request, streams).await?;
-            self.count_changed(batch, queued);
-            self.has_failed |= exit != Exit::Success;
+            let mut run = Run::new(clients, &request, ids);
+            while !run.has_ended() {
+                let status = run.step().await?;
+                if run.has_ended() {
+                    run.note_omissions(clients, &request, !run.has_lost_gateway);
+                }
+                watcher(Progress {
+                    done: self.changed_count() + run.queued,
+                    status,
+                    notes: run.notes.take(),
+                })?;
+            }
+            self.count_changed(batch, run.queued);
+            self.has_failed |= run.exit_code() != Exit::Success;
+            self.is_uncertain |= run.has_lost_gateway;
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Change, note_left_out};
+use super::{Change, Progress, Watcher, note_of};
 use crate::{
     process::Client,
     verbs::{
@@ -11,9 +11,9 @@ use crate::{
     },
 };
 use admin::undelivered::{ChangeRequest, ChangeResult, MAX_IDS};
-use command::{Failure, Streams};
+use command::Failure;
 
-impl Change<'_> {
+impl Change {
     /// Counts a changed delivery, unless its event's other copy has been counted.
     pub(super) fn count_done(&mut self, batch: &Batch, id: &str) {
         self.done.insert(id.to_owned());
@@ -30,19 +30,19 @@ impl Change<'_> {
         batch: &Batch,
         mut ids: &[String],
         report: &mut Report,
-        streams: &mut Streams<'_>,
+        watcher: Watcher<'_>,
     ) -> Result<(), Failure> {
         let mut left_out = BTreeMap::new();
         while let Some(first) = ids.chunks(MAX_IDS).next() {
             let request = ChangeRequest {
                 ids: first.to_vec(),
-                to: self.to.map(str::to_owned),
-                ignores_when: self.ignores_when,
+                to: self.request.to.clone(),
+                ignores_when: self.request.ignores_when,
                 as_twins: false,
             };
-            let result = client.change(self.verb.name(), &request).await;
+            let result = client.change(self.request.verb.command(), &request).await;
             let Some(answer) = report.answer((batch.journal, client), result)? else {
-                report.notes.print(streams)?;
+                self.is_uncertain = true;
                 break;
             };
             self.warnings.extend(answer.warnings);
@@ -58,11 +58,20 @@ impl Change<'_> {
                     ChangeResult::Refused(why) => self.count_refused(batch, why),
                 }
             }
+            watcher(self.progress(report))?;
         }
         for (why, count) in left_out {
             *self.plan.left_out.entry(why).or_default() += count;
-            note_left_out(why, count, streams)?;
+            report.notes.push(note_of(why, count));
         }
-        Ok(())
+        watcher(self.progress(report))
+    }
+
+    fn progress(&self, report: &mut Report) -> Progress {
+        Progress {
+            done: self.changed_count(),
+            status: None,
+            notes: report.notes.take(),
+        }
     }
 }

@@ -10,7 +10,7 @@ use crate::verbs::{
 use admin::history::{KeptRequest, Outcome};
 use command::Failure;
 
-impl Change<'_> {
+impl Change {
     pub(super) async fn leave_out_what_target_has(
         &mut self,
         finder: &mut Finder,

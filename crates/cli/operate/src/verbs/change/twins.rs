@@ -6,6 +6,7 @@ use super::{Change, Verb};
 use crate::{
     events::one_line,
     verbs::{
+        Note,
         find::{Finder, Query},
         lookup::MAX_ID_BYTES,
         plan::LeftOut,
@@ -15,12 +16,12 @@ use admin::{
     history::{KeptRequest, Outcome},
     undelivered::{ChangeRequest, ChangeResult, MAX_IDS},
 };
-use command::{Failure, Streams};
+use command::Failure;
 
-impl Change<'_> {
+impl Change {
     /// The user's filter can miss a twin: it may be in another state, and the copy of a repeat has a later time.
     pub(super) async fn find_twins(&mut self, finder: &mut Finder) -> Result<(), Failure> {
-        let (plan, verb) = (&mut self.plan, self.verb);
+        let (plan, verb) = (&mut self.plan, self.request.verb);
         if verb == Verb::Resend {
             return Ok(());
         }
@@ -54,14 +55,7 @@ impl Change<'_> {
     }
 
     /// It comes last, so that an interrupted command leaves a dead letter too many, and never one too few.
-    pub(super) async fn settle_twins(
-        &mut self,
-        finder: &mut Finder,
-        streams: &mut Streams<'_>,
-    ) -> Result<(), Failure> {
-        if self.args.dry_run {
-            return Ok(());
-        }
+    pub(super) async fn settle_twins(&mut self, finder: &mut Finder) -> Result<(), Failure> {
         for (journal, ids) in self.plan.twins.to_settle(&self.done) {
             let Some(client) = finder.journals.clients.get(journal) else {
                 continue;
@@ -73,19 +67,18 @@ impl Change<'_> {
                     as_twins: true,
                     ..ChangeRequest::default()
                 };
-                let result = client.change(Verb::Cancel.name(), &request).await;
+                let result = client.change(Verb::Cancel.command(), &request).await;
                 let Some(answer) = finder.report.answer((journal, client), result)? else {
-                    finder.print_notes(streams)?;
+                    self.is_uncertain = true;
                     break;
                 };
                 ids = ids.get(answer.results.len()..).unwrap_or_default();
                 for (id, result) in first.iter().zip(answer.results) {
                     if let ChangeResult::Refused(why) = result {
-                        writeln!(
-                            streams.err,
-                            "error: cannot settle the dead letter {id}, whose twin was retried: {}. Another retry would send its event again",
+                        finder.report.notes.push(Note::Error(format!(
+                            "cannot settle the dead letter {id}, whose twin was retried: {}. Another retry would send its event again",
                             one_line(&why)
-                        )?;
+                        )));
                         self.has_failed = true;
                     }
                 }
