@@ -1,8 +1,10 @@
 //! Tests the web UI's server by its routes. `page.rs` tests its scripts in a browser.
 
+mod changes;
 mod findings;
 mod frame;
 pub(crate) mod hosted;
+mod mapping;
 
 use std::{fs, path::Path};
 

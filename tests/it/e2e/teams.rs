@@ -2,6 +2,7 @@
 //! `zen-fabric dev`.
 
 mod commands;
+mod console_verbs;
 mod dev;
 mod laptop;
 mod network;
@@ -49,6 +50,18 @@ async fn commands_ask_all_gateways() {
     verbs::cancel_and_retry_at_both_gateways(&world).await;
     shared::a_subscriber_sees_and_retries_only_its_own_events(&world).await;
     commands::name_silent_gateways(&mut world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-long"]
+async fn the_console_changes_events_at_all_gateways() {
+    if network::run_in_own_namespace("e2e::teams::the_console_changes_events_at_all_gateways") {
+        return;
+    }
+    let mut world = World::start().await;
+    console_verbs::each_needs_its_right(&world).await;
+    console_verbs::do_what_the_commands_do(&world).await;
+    console_verbs::name_a_silent_gateway(&mut world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

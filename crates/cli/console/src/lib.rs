@@ -12,12 +12,15 @@
 
 pub mod answer;
 pub mod caller;
+mod changes;
 mod files;
 mod findings;
 mod guards;
 pub mod hosted;
 mod kept;
+mod mapping;
 mod me;
+mod notes;
 pub mod own;
 pub mod pasted;
 mod routes;

@@ -19,7 +19,12 @@ const MAX_BODY_BYTES: usize = 256 << 10;
 
 /// Returns the routes below `/api`. A guard in front of them must put an `Arc<Caller>` into each request.
 pub(crate) fn api() -> Router {
-    let views = [crate::findings::routes(), crate::me::routes()];
+    let views = [
+        crate::changes::routes(),
+        crate::findings::routes(),
+        crate::mapping::routes(),
+        crate::me::routes(),
+    ];
     let unknown = async || {
         let detail = "the server has no such route: if it was upgraded, reload the page";
         ApiError::new(StatusCode::NOT_FOUND, detail)

@@ -17,7 +17,6 @@ pub mod proxy;
 mod server;
 mod team;
 mod traffic;
-pub mod trial;
 pub mod ui;
 
 pub use fleet::Fleet;

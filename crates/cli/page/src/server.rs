@@ -1,6 +1,5 @@
 //! Serves the page and its data over HTTP. The caller of [`routes`] protects the data with a token.
 
-mod attempt;
 mod objects;
 
 use std::{
@@ -16,7 +15,7 @@ use axum::{
     extract::{DefaultBodyLimit, State},
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
-    routing::{get, post},
+    routing::get,
 };
 use base::{IngestorUid, SpecDigest, time::Clock};
 use decide::pipeline::Compiled;
@@ -52,9 +51,9 @@ macro_rules! scripts {
 
 #[rustfmt::skip]
 const SCRIPTS: &[(&str, &str)] = scripts![
-    "actions", "address", "chart", "dom", "event", "events", "filters", "fleet", "format", "listing",
-    "mapping", "objects", "observations", "overview", "page", "payload", "problems", "refused",
-    "remediations", "retry", "rules", "search", "server", "start", "token", "unsent"
+    "address", "chart", "dom", "event", "events", "filters", "fleet", "format", "listing",
+    "objects", "observations", "overview", "page", "payload", "problems", "refused",
+    "remediations", "rules", "search", "server", "start", "token", "unsent"
 ];
 
 /// Serves what only a gateway's own page has: mappings to try, the objects of all namespaces, and the fleet.
@@ -127,7 +126,6 @@ pub fn static_files() -> Router {
 pub fn routes(page: Arc<PageServer>) -> Router {
     Router::new()
         .route("/page/objects", get(objects::list))
-        .route("/page/try", post(attempt::dry_run))
         .route("/page/fleet", get(fleet))
         .layer(DefaultBodyLimit::max(MAX_MAPPING_BYTES + 4_096))
         .with_state(page)

@@ -16,10 +16,7 @@ use history::{
 use journal::{LetterSummary, OutcomeKind};
 use serde_json::{Value, json};
 
-use crate::{
-    letters::{BATCH_SIZE, DeadLetterScan, DeadLetters},
-    trial::{dry_run, mapping_text},
-};
+use crate::letters::{BATCH_SIZE, DeadLetterScan, DeadLetters};
 
 const NOON: Millis = Millis(1_797_854_400_000);
 
@@ -205,90 +202,4 @@ fn slow_scan_continues_in_next_request() {
     assert_eq!(all.unreplayed().len(), 2 * BATCH_SIZE + 1);
     assert!(scan.cursor.is_none() && !scan.is_due(start + Duration::from_secs(19)));
     assert!(scan.is_due(start + Duration::from_secs(20)));
-}
-
-#[test]
-fn changed_mapping_shows_values_by_line() {
-    let (mapping, events) = (mapping(), events());
-    let clock = ManualClock::at(NOON);
-    let text = mapping_text(mapping.spec());
-    let same = dry_run(&text, &mapping, &events, "", &clock);
-    assert!(same.is_in_force, "{text}\n{same:?}");
-    let words: Vec<_> = same.cases.iter().map(|case| case.after).collect();
-    assert_eq!(words, ["fails", "works", "filtered"]);
-    let mut errors = same.values.iter().filter(|value| value.is_error);
-    assert!(errors.any(|error| error.text.contains("area")), "{same:?}");
-
-    let text = text.replace("body.area", "body.?area.orValue('cost')");
-    let changed = dry_run(&text, &mapping, &events, "0", &clock);
-    let case = &changed.cases[0];
-    assert_eq!((case.before, case.after), ("fails", "works"));
-    // The value stands beside the first line within the field.
-    let field = text.lines().position(|line| line.contains("severity:"));
-    let line = field.unwrap() as u64 + 2;
-    let severity = changed.values.iter().find(|value| value.line == line);
-    assert_eq!(severity.unwrap().text, "high");
-    assert!(changed.has_observation, "{changed:?}");
-    assert!(changed.observation.contains("dp_1"), "{changed:?}");
-}
-
-#[test]
-fn heading_says_what_a_mapping_drops() {
-    let (mapping, events) = (mapping(), events());
-    let clock = ManualClock::at(NOON);
-    let text = mapping_text(mapping.spec());
-    let heading = |text: &str, in_force: &Compiled, events: &[_]| {
-        let outcome = dry_run(text, in_force, events, "", &clock);
-        (outcome.heading, outcome.loses_events)
-    };
-    let expected = "This mapping drops 1 of 2 events. It is the mapping in force.";
-    assert_eq!(
-        heading(&text, &mapping, &events[1..]),
-        (expected.into(), false)
-    );
-    let drops_all = text.replace("body.live", "body.id == ''");
-    let expected = "This mapping drops 3 of 3 events. Of those it drops, the mapping in force keeps 1. The mapping in force fails on 1.";
-    assert_eq!(
-        heading(&drops_all, &mapping, &events),
-        (expected.into(), true)
-    );
-
-    let mut split = mapping.spec().clone();
-    split.explode = Some("[1, 2]".to_owned());
-    let drops_one = mapping_text(&split).replace("body.live", "item == 1");
-    let (said, loses_events) = heading(&drops_one, &Compiled::new(split).unwrap(), &events[1..2]);
-    assert!(
-        said.starts_with("This mapping drops items of the event.") && loses_events,
-        "{said}"
-    );
-}
-
-#[test]
-fn a_built_in_mapping_is_shown_in_full() {
-    let spec = json!({ "source": {}, "mapping": "trivy", "dedup": { "strategy": "fingerprint", "untilAbsentFor": "48h" } });
-    let ingestor = api::Ingestor::new("trivy", serde_json::from_value(spec).unwrap());
-    let mapping = Compiled::new(DecisionSpec::of(&ingestor, "")).unwrap();
-    let text = mapping_text(mapping.spec());
-    assert!(text.starts_with("# This is what `mapping: trivy` stands for."));
-    assert!(text.contains("vulnerabilityID") && !text.contains("\nmapping:"));
-    let outcome = dry_run(&text, &mapping, &[], "", &ManualClock::at(NOON));
-    assert!(outcome.is_in_force, "{:?}", outcome.mistakes);
-}
-
-#[test]
-fn mistake_has_its_line() {
-    let mapping = mapping();
-    let clock = ManualClock::at(NOON);
-    let text = mapping_text(mapping.spec());
-    let mistakes = |text: &str| dry_run(text, &mapping, &[], "", &clock).mistakes;
-    for (from, to, named) in [
-        ("filters:", "filtres:", "filtres"),
-        ("body.area", "body.", "category"),
-    ] {
-        let first = mistakes(&text.replace(from, to)).remove(0);
-        assert!(first.line.is_some(), "{first:?}");
-        assert!(first.message.contains(named), "{first:?}");
-    }
-    assert!(!mistakes("normalize: [").is_empty());
-    assert!(!mistakes("").is_empty());
 }

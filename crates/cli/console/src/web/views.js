@@ -9,6 +9,7 @@ import { Observations } from './observations.js';
 import { Remediations } from './remediations.js';
 
 // import: changes
+import { Mapping } from './mapping.js';
 
 /**
  * @typedef {object} ViewEntry
@@ -30,5 +31,5 @@ export const VIEWS = [
   { name: 'observations', title: 'Observations', icon: 'eye', component: Observations },
   { name: 'remediations', title: 'Remediations', icon: 'shield', component: Remediations },
   //
-  { name: 'mapping', title: 'Mapping', icon: 'code' },
+  { name: 'mapping', title: 'Mapping', icon: 'code', component: Mapping },
 ];

@@ -1,7 +1,11 @@
 //! Dry-runs a changed mapping (the rules that make Observations of events). Does no I/O, but reads a clock to time out.
 
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
+use admin::undelivered::senders_id;
 use api::DecisionSpec;
 use base::{Record, time::Clock};
 use decide::{
@@ -17,55 +21,75 @@ const TIME_LIMIT: Duration = Duration::from_millis(500);
 /// Parts of an Ingestor's `spec` that users can change on the page to try them.
 const MAPPING_KEYS: [&str; 4] = ["explode", "normalize", "filters", "dedup"];
 
+/// Result of an event that would become a dead letter.
+pub(super) const FAILS: &str = "fails";
+
+/// An event on which a mapping is tried.
+#[derive(Clone, Debug)]
+pub(super) struct Sample {
+    /// Its id in the history, or that of its dead letter.
+    pub(super) id: String,
+    pub(super) record: Record,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Mistake {
+pub(super) struct Mistake {
     /// Number of the line, from 1. `None`: the mistake belongs to no single line.
-    pub line: Option<u64>,
-    pub message: String,
+    pub(super) line: Option<u64>,
+    pub(super) message: String,
 }
 
 /// Value or error that one line of a mapping gives for the event that the user chose.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct LineValue {
-    pub line: u64,
-    pub text: String,
-    pub is_error: bool,
+pub(super) struct LineValue {
+    pub(super) line: u64,
+    pub(super) text: String,
+    pub(super) is_error: bool,
 }
 
 /// Results of one event by the mapping in force and by the changed one: `works`, `filtered` or `fails`. The
 /// changed one gives `drops items` if it filters some of the event's items that become Observations today.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct Case {
-    pub id: String,
-    pub event: String,
-    pub before: &'static str,
-    pub after: &'static str,
+#[serde(rename_all = "camelCase")]
+pub(super) struct Case {
+    pub(super) id: String,
+    /// The id that the sender shows.
+    pub(super) name: String,
+    /// Type of the event's Observation. Empty: neither mapping makes one.
+    pub(super) event_type: String,
+    /// `None`: the Ingestor's own mapping has mistakes.
+    pub(super) before: Option<&'static str>,
+    pub(super) after: &'static str,
+    /// True if the changed mapping fails on it, or drops something that the one in force keeps.
+    pub(super) is_lost: bool,
+    /// True for the event whose values are shown.
+    pub(super) is_chosen: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Outcome {
+pub(super) struct Outcome {
     /// If there are any, all other fields are empty.
-    pub mistakes: Vec<Mistake>,
+    pub(super) mistakes: Vec<Mistake>,
     /// Whether the changed mapping has the same effect as the one in force.
-    pub is_in_force: bool,
+    pub(super) is_in_force: bool,
     /// Results for each event that was tried, in the order in which the events were given.
-    pub cases: Vec<Case>,
+    pub(super) cases: Vec<Case>,
     /// Summary of `cases` in a few sentences.
-    pub heading: String,
+    pub(super) heading: String,
     /// True if the changed mapping fails on an event, or drops something that the one in force keeps.
-    pub loses_events: bool,
-    pub values: Vec<LineValue>,
+    pub(super) loses_events: bool,
+    pub(super) values: Vec<LineValue>,
     /// The chosen event's Observation as YAML, or why there is none.
-    pub observation: String,
-    pub has_observation: bool,
+    pub(super) observation: String,
+    pub(super) has_observation: bool,
 }
 
 /// Returns the YAML that users edit on the web page: the top-level keys of `spec` that form its mapping, such as
 /// `normalize` and `filters`.
 #[must_use]
-pub fn mapping_text(spec: &DecisionSpec) -> String {
+pub(super) fn mapping_text(spec: &DecisionSpec) -> String {
     let yaml = serde_saphyr::to_string(spec).unwrap_or_default();
     // The CRD refuses the expanded fields beside `mapping`.
     let advice = |name| {
@@ -89,17 +113,17 @@ pub fn mapping_text(spec: &DecisionSpec) -> String {
     text
 }
 
-/// Dry-runs the edited mapping `text` on `events`, and compares each result with that of the mapping in force. For the
-/// event whose id is `chosen`, or else for the first, it also returns the value that each line of the mapping gives.
+/// Dry-runs the edited mapping `text` on `events`, and compares each result with that of the Ingestor's own mapping,
+/// `applied`. For the event whose id is `chosen`, or else for the first, it also returns the value that each line gives.
 #[must_use]
-pub fn dry_run(
+pub(super) fn dry_run(
     text: &str,
-    in_force: &Compiled,
-    events: &[(String, Record)],
+    applied: &DecisionSpec,
+    events: &[Sample],
     chosen: &str,
     clock: &dyn Clock,
 ) -> Outcome {
-    let (document, edited) = match compile(text, in_force.spec()) {
+    let (document, edited) = match compile(text, applied) {
         Ok(compiled) => compiled,
         Err(mistakes) => {
             return Outcome {
@@ -108,40 +132,54 @@ pub fn dry_run(
             };
         }
     };
+    let in_force = Compiled::new(applied.clone()).ok();
     let mut outcome = Outcome {
-        is_in_force: edited.spec() == in_force.spec(),
+        is_in_force: edited.spec() == applied,
         ..Outcome::default()
     };
     let started_at = clock.instant();
-    let chosen_index = events.iter().position(|(id, _)| id == chosen);
-    for (index, (id, record)) in events.iter().enumerate() {
-        if clock.instant().saturating_duration_since(started_at) > TIME_LIMIT {
-            break;
+    let chosen_index = events.iter().position(|it| it.id == chosen);
+    for (index, sample) in events.iter().enumerate() {
+        let is_chosen = index == chosen_index.unwrap_or_default();
+        if !is_chosen && clock.instant().saturating_duration_since(started_at) > TIME_LIMIT {
+            continue;
         }
-        let (before, after) = (in_force.decide(record), edited.decide(record));
-        let mut items = after.items.iter().chain(&before.items);
-        let event_type = items.find_map(|item| match item {
-            Verdict::Write(item) => Some(item.spec.event_type.clone()),
-            Verdict::Filtered { .. } | Verdict::Dead(_) => None,
-        });
+        let before = in_force.as_ref().map(|it| it.decide(&sample.record));
+        let after = edited.decide(&sample.record);
         outcome.cases.push(Case {
-            id: id.clone(),
-            event: event_type.unwrap_or_default(),
-            before: result_word(&before),
-            after: match result_word(&after) {
-                "works" if drops_items(&before, &after) => "drops items",
-                word => word,
-            },
+            is_chosen,
+            ..compare(sample, before.as_ref(), &after)
         });
-        if index == chosen_index.unwrap_or_default() {
+        if is_chosen {
             explain_event(&mut outcome, &document, &after);
         }
     }
     let left_out = events.len() - outcome.cases.len();
     outcome.heading = heading(&outcome.cases, outcome.is_in_force, left_out);
-    let is_lost = |case: &Case| case.after == "fails" || is_newly_dropped(case);
-    outcome.loses_events = outcome.cases.iter().any(is_lost);
+    outcome.loses_events = outcome.cases.iter().any(|it| it.is_lost);
     outcome
+}
+
+fn compare(sample: &Sample, before: Option<&Decision>, after: &Decision) -> Case {
+    let mut items = [after].into_iter().chain(before).flat_map(|it| &it.items);
+    let event_type = items.find_map(|item| match item {
+        Verdict::Write(item) => Some(item.spec.event_type.clone()),
+        Verdict::Filtered { .. } | Verdict::Dead(_) => None,
+    });
+    let mut case = Case {
+        id: sample.id.clone(),
+        name: senders_id(&sample.record.event.event_id).to_owned(),
+        event_type: event_type.unwrap_or_default(),
+        before: before.map(result_word),
+        after: match result_word(after) {
+            "works" if before.is_some_and(|before| drops_items(before, after)) => "drops items",
+            word => word,
+        },
+        is_lost: false,
+        is_chosen: false,
+    };
+    case.is_lost = case.after == FAILS || is_newly_dropped(&case);
+    case
 }
 
 /// Returns whether the changed mapping makes fewer Observations of an event than the one in force.
@@ -152,7 +190,7 @@ fn drops_items(before: &Decision, after: &Decision) -> bool {
 }
 
 fn is_newly_dropped(case: &Case) -> bool {
-    case.before == "works" && matches!(case.after, "filtered" | "drops items")
+    case.before == Some("works") && matches!(case.after, "filtered" | "drops items")
 }
 
 /// Says what the changed mapping does with the events, losses first. For `left_out` further events there was no time.
@@ -170,7 +208,7 @@ fn heading(cases: &[Case], is_in_force: bool, left_out: usize) -> String {
     let losses = [
         ("filtered", "drops"),
         ("drops items", "drops items of"),
-        ("fails", "fails on"),
+        (FAILS, "fails on"),
     ];
     let losses = losses.into_iter().filter_map(|(word, verb)| {
         let affected = count(&|case| case.after == word);
@@ -181,7 +219,10 @@ fn heading(cases: &[Case], is_in_force: bool, left_out: usize) -> String {
         _ if total == 1 => "processes the event".to_owned(),
         _ => format!("processes all {total} events"),
     };
-    let (kept_today, failing_today) = (count(&is_newly_dropped), count(&|it| it.before == "fails"));
+    let (kept_today, failing_today) = (
+        count(&is_newly_dropped),
+        count(&|it| it.before == Some(FAILS)),
+    );
     let sentences = [
         Some(format!("This mapping {effect}.")),
         is_in_force.then(|| "It is the mapping in force.".to_owned()),
@@ -225,8 +266,12 @@ fn compile(text: &str, active_spec: &DecisionSpec) -> Result<(Document, Compiled
     // An empty `dedup` applies unless the text has one.
     spec.insert("dedup".to_owned(), Value::Object(Map::new()));
     spec.extend(edited_keys);
-    let spec = serde_json::from_value(Value::Object(spec));
-    let spec = spec.map_err(|error| mistake(None, error.to_string()))?;
+    let spec = serde_path_to_error::deserialize(Value::Object(spec));
+    let spec = spec.map_err(|error| {
+        let path = error.path().to_string();
+        let line = document.line(&path).filter(|_| path != ".");
+        mistake(line, error.to_string())
+    })?;
     let compiled = Compiled::new(spec).map_err(|errors| {
         let located = errors.into_iter().map(|error| Mistake {
             line: document.line(&error.field),
@@ -243,7 +288,7 @@ fn result_word(decision: &Decision) -> &'static str {
     let mut word = "filtered";
     for item in &decision.items {
         match item {
-            Verdict::Dead(_) => return "fails",
+            Verdict::Dead(_) => return FAILS,
             Verdict::Write(_) => word = "works",
             Verdict::Filtered { .. } => {}
         }
