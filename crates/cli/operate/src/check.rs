@@ -3,6 +3,7 @@
 //! It reads the Kubernetes API and each gateway's and core's metrics: directly from a Pod, else via the API server.
 
 mod api_server;
+mod console_roles;
 mod egress;
 mod exempt;
 mod grants;
@@ -249,6 +250,7 @@ async fn run_checks(
     }
     findings.extend(check_namespace_annotations(client).await);
     findings.extend(observation_limit::check(&fleet_client).await);
+    findings.extend(Box::pin(console_roles::check(&fleet_client, only_fleet, streams)).await?);
     let mut orphans = OrphanedLetters::default();
     let mut regions = OtherRegions::default();
     let of_processes = processes::check(
