@@ -21,6 +21,7 @@ mod reused_values;
 mod rights;
 mod rollback;
 mod store;
+mod ui;
 mod upgrades;
 mod users;
 mod wrong_values;

@@ -2,6 +2,7 @@
 //! events of a journal, certificates and an HTTP client.
 
 pub(crate) mod api;
+pub(crate) mod impersonation;
 pub(crate) mod tls;
 pub(crate) mod web;
 

@@ -1,6 +1,7 @@
 //! Tests remediations (approved changes of objects) on a real API server: who may approve one, what it changes, and
 //! that a change is made exactly once although a core is killed.
 
+mod console;
 mod incidents;
 mod jobs;
 mod killed;

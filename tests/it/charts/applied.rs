@@ -21,7 +21,7 @@ const FOREIGN: [&str; 3] = ["HTTPRoute", "PodMonitor", "PrometheusRule"];
 
 const NO_POLICIES: &str = "WARNING: the chart installs no network policies";
 
-pub(super) struct World(RealCluster);
+pub(super) struct World(pub(super) RealCluster);
 
 impl World {
     /// Runs kubectl as an admin with the arguments in `line`. Returns whether it succeeded, and all that it printed.
@@ -115,6 +115,7 @@ const SETS: &[&[&str]] = &[
     &["ha", "regions", "tenants", "remediation"],
     &["load-balancer", "teams", "without-claims"],
     &["store", "store-server"],
+    &["ui"],
     &["production", "ipv6"],
     &["platform", "drill"],
     &["scaled-by-events", "drill", "gateway-sidecar"],
@@ -199,6 +200,20 @@ fn gateways_get_a_certificate_without_the_key_of_the_ca(world: &World) {
     assert_ne!(renewed["tls.key"], authority["tls.key"]);
 }
 
+/// Returns the `ShardMap` of a fleet that was there once, so that `check` has something to read.
+pub(super) fn shard_map() -> Value {
+    json!({
+        "apiVersion": "zen.watcher.io/v1", "kind": "ShardMap",
+        "metadata": { "name": "zen-fabric", "namespace": "zen-system" },
+        "spec": {
+            "term": 1, "version": 1, "leader": "core#1", "buckets": 1024,
+            "members": [{ "name": "core", "incarnation": 1, "weight": 100, "state": "Active" }],
+            "assignments": [{ "owner": "core#1", "epochs": { "1": "0-1023" } }],
+            "moves": [],
+        },
+    })
+}
+
 /// Checks that the Job that creates the CA and the Pod of `helm test` can do their work with only the roles that
 /// the chart gives their service accounts.
 fn programs_have_their_rights(world: &World) {
@@ -216,18 +231,7 @@ fn programs_have_their_rights(world: &World) {
     let unusable = "secret zen-system/zen-fabric-peer-ca exists, but has no usable CA";
     assert_contains(&answer, unusable);
 
-    // A fleet that was there once, so that there is something to read.
-    let map = json!({
-        "apiVersion": "zen.watcher.io/v1", "kind": "ShardMap",
-        "metadata": { "name": "zen-fabric", "namespace": "zen-system" },
-        "spec": {
-            "term": 1, "version": 1, "leader": "core#1", "buckets": 1024,
-            "members": [{ "name": "core", "incarnation": 1, "weight": 100, "state": "Active" }],
-            "assignments": [{ "owner": "core#1", "epochs": { "1": "0-1023" } }],
-            "moves": [],
-        },
-    });
-    world.create(&map.to_string());
+    world.create(&shard_map().to_string());
     let answer = run_as(world, "zen-fabric-check", "check --timeout=1s");
     for expected in [
         "the fleet has no leader",

@@ -323,6 +323,36 @@ fn policies_that_the_user_has_enabled_open_only_what_is_listed_and_the_ring() {
 
 #[test]
 #[ignore = "needs helm: make test-ignored"]
+fn only_the_login_proxy_reaches_the_console_which_reaches_only_dns_the_api_server_and_its_keys() {
+    const UI: End = End::Pod("zen-system", "ui");
+    const PROXY: End = End::Pod("login", "proxy");
+    let everywhere = "--set=networkPolicy.extraEgress[0].ports[0].port=4317";
+    let policies = policies(&[&super::ui::hosted(), everywhere]);
+    for (from, to, port, works) in [
+        (PROXY, UI, 8080, true),
+        (PROXY, UI, 8081, false),
+        (STRANGER, UI, 8080, false),
+        (GATEWAY, UI, 8080, false),
+        (OUTSIDE, UI, 8080, false),
+        (PROMETHEUS, UI, 8081, false),
+        (UI, DNS, 53, true),
+        (UI, API, 443, true),
+        (UI, OUTSIDE, 443, true),
+        (UI, OUTSIDE, 4317, false),
+        (UI, End::Address([203, 0, 113, 8]), 443, false),
+        (UI, GATEWAY, 8081, false),
+        (UI, GATEWAY, 8084, false),
+        (UI, GATEWAY, 8087, false),
+        (UI, CORE, 8081, false),
+    ] {
+        let allowed = allows(&policies, "Egress", from, to, port)
+            && allows(&policies, "Ingress", to, from, port);
+        assert_eq!(allowed, works, "{from:?} → {to:?}, port {port}");
+    }
+}
+
+#[test]
+#[ignore = "needs helm: make test-ignored"]
 fn a_private_bucket_needs_its_own_value() {
     let with = |endpoint: &str| {
         let receiver = "networkPolicy.gatewayEgress[0].ports[0].port=8080";

@@ -76,6 +76,9 @@ pub(super) fn are_those_that_the_page_names(world: &World) {
         "--show-only=templates/drill/rbac.yaml",
         "--show-only=templates/tests/forward.yaml",
         "--show-only=templates/teams/rbac.yaml",
+        "--show-only=templates/ui/rbac.yaml",
+        "--set=ui.enabled=true,ui.url=https://zen.example.com,ui.groups.oncall.claims={sre}",
+        "--set=ui.login.issuer=i,ui.login.audience=a,ui.login.keysUrl=https://login.example.com",
         "--set=teams.enabled=true,teams.subjects[0].kind=Group,teams.subjects[0].name=developers",
         "--set=gateway.secretNamespaces={team-a}",
         "--set=drill.enabled=true,remediation.enabled=true,tests.forward=true",
@@ -104,6 +107,7 @@ pub(super) fn are_those_that_the_page_names(world: &World) {
         ("renew", "zen-system", &own),
         ("check", "default", &EVERYWHERE),
         ("check", "zen-system", &own),
+        ("ui", "zen-system", &EVERYWHERE),
         ("drill", "default", &EVERYWHERE),
         ("drill", "zen-system", &own),
     ] {

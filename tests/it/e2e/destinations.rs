@@ -2,6 +2,7 @@
 
 mod ends;
 mod handover;
+mod links;
 mod when;
 
 use api::{Destination, DestinationStatus, Ingestor, Observation};
@@ -642,7 +643,12 @@ async fn resend_since_sends_stored_observations_again_with_their_ids() {
 
 #[tokio::test]
 async fn a_dead_letter_pages_the_team_and_causes_no_second_notice() {
-    let (_dir, dev) = Dev::fresh(&["--replicas=1", "--region=eu"]).await;
+    let (_dir, dev) = Dev::fresh(&[
+        "--replicas=1",
+        "--region=eu",
+        "--ui-url=https://zen.example.com",
+    ])
+    .await;
     let (pager, service) = (Receiver::new(), Receiver::new());
     service.answer_with(StatusCode::UNPROCESSABLE_ENTITY);
     create_secret(&dev, "pager", "R0").await;
@@ -669,6 +675,7 @@ async fn a_dead_letter_pages_the_team_and_causes_no_second_notice() {
         "billing has 1 new dead letter",
         "zen-fabric retry --failed -n demo --destination billing",
         "eu/demo/shop/billing",
+        "https://zen.example.com/n/demo/destinations/billing",
     ] {
         assert!(page.contains(part), "{page}");
     }
