@@ -37,7 +37,7 @@ pub(super) struct Ingress {
     pub(super) final_marks: Arc<FinalMarks>,
     pub(super) open_sends: Arc<OpenSends>,
     /// Owner of each bucket, which the web page shows.
-    pub(super) fleet_view: Arc<page::Fleet>,
+    pub(super) fleet_view: Arc<console::fleet::FleetHistory>,
     pub(super) client: Client,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) tasks: Tasks,
@@ -160,7 +160,7 @@ impl Ingress {
             local_routes: JournalRoutes::start(&local, &base.clock, None),
             local,
             final_marks,
-            fleet_view: Arc::new(page::Fleet::new(left_store)),
+            fleet_view: Arc::new(console::fleet::FleetHistory::new(left_store)),
             client,
             clock: Arc::clone(&base.clock),
             tasks,

@@ -5,6 +5,7 @@ mod findings;
 mod frame;
 pub(crate) mod hosted;
 mod mapping;
+mod problems;
 
 use std::{fs, path::Path};
 

@@ -33,15 +33,25 @@ fn a_link_on_a_phone_leads_to_an_approval_in_two_taps() {
     run_in_browser("approval.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }
 
-#[test]
-#[ignore = "needs npm and chromium: make test-long"]
-fn a_security_team_sees_findings_and_proposals() {
+fn run_with_kubectl(scenario: &str) {
     let kubectl = provided::find("kubectl").unwrap();
     let mut path = kubectl.parent().unwrap().as_os_str().to_owned();
     path.push(":");
     path.push(std::env::var_os("PATH").unwrap());
-    let mut node = node_command("page", "findings.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
+    let mut node = node_command("page", scenario, env!("CARGO_BIN_EXE_zen-fabric"));
     stdout_of(node.current_dir(root()).env("PATH", path));
+}
+
+#[test]
+#[ignore = "needs npm and chromium: make test-long"]
+fn a_security_team_sees_findings_and_proposals() {
+    run_with_kubectl("findings.mjs");
+}
+
+#[test]
+#[ignore = "needs npm and chromium: make test-long"]
+fn the_first_steps_lead_to_problems_and_the_fleet() {
+    run_with_kubectl("overview.mjs");
 }
 
 #[test]

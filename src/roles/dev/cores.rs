@@ -45,7 +45,7 @@ pub(super) struct ChildCores {
 struct TakeoverMessages {
     takeovers: Takeovers,
     map: MapWatch,
-    web_page: Arc<page::Fleet>,
+    web_page: Arc<console::fleet::FleetHistory>,
     lines: VecDeque<String>,
 }
 

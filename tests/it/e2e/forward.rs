@@ -701,9 +701,9 @@ async fn page_and_check_show_what_was_sent_and_what_waits() {
         shop.post("", &[], body).await;
     }
     eventually("the page has the counts", async || {
-        let objects = shop.page("/ui/objects?namespace=shop", None).await;
-        let entry = &objects["ingestors"][0]["status"]["destinations"][0];
-        entry["sent"] == 1 && entry["backlog"] == 1
+        let overview = shop.page("/api/namespaces/shop/overview", None).await;
+        let target = &overview["flows"][0]["targets"][0];
+        target["sent"] == 1 && target["waiting"] == 1
     })
     .await;
     let events = shop.on_page(json!({})).await;

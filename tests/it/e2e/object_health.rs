@@ -1,8 +1,7 @@
 //! Tests that `zen-fabric check`, the page and statuses name the Ingestors, Destinations and rules that don't work.
 
-use std::{fs, path::Path};
+use std::path::Path;
 
-use admin::token::PAGE_FILE;
 use api::{Destination, Ingestor, IngestorStatus, RemediationRule};
 use cluster::samples;
 use http::Request;
@@ -10,34 +9,28 @@ use http_body_util::Full;
 use serde_json::{Value, json};
 
 use super::dev::{Dev, Sender, found};
-use crate::common::{
-    api::{ApiExt as _, ingestor_manifest},
-    eventually,
+use crate::{
+    common::{
+        api::{ApiExt as _, ingestor_manifest},
+        eventually,
+    },
+    console::Console,
 };
 
-/// Waits until the page counts so many failures and warnings, and returns their objects, each as `health: kind name`.
-async fn until_page_counts(dev: &Dev, dir: &Path, failures: u64, warnings: u64) -> Vec<String> {
-    let token = fs::read_to_string(dir.join("data").join(PAGE_FILE)).unwrap();
-    let page = found("the page counts the problems", async || {
-        let request = Request::get(format!("{}/page/objects", dev.ready.admin));
-        let request = request.header("authorization", format!("Bearer {}", token.trim()));
-        let answer = Sender::new()
-            .send(request.body(Full::default()).unwrap())
-            .await;
-        Some(answer.unwrap().json())
-            .filter(|page| page["failures"] == failures && page["warnings"] == warnings)
-    })
-    .await;
-    let line = |object: &Value| {
-        let [health, kind, name] =
-            ["health", "kind", "name"].map(|it| object[it].as_str().unwrap());
-        format!("{health}: {kind} {name}")
+/// Waits until the first page has so many failures and warnings, and returns each as `level: title`.
+async fn until_page_counts(dev: &Dev, dir: &Path, failures: usize, warnings: usize) -> Vec<String> {
+    let console = Console::of_admin_port(&dev.ready.admin, &dir.join("data"));
+    let lines = |page: &Value, level: &str| {
+        let problems = page["problems"].as_array().unwrap().iter();
+        let problems = problems.filter(|it| it["level"] == level);
+        Vec::from_iter(problems.map(|it| format!("{level}: {}", it["title"].as_str().unwrap())))
     };
-    let objects = page["objects"].as_array().unwrap().iter();
-    objects
-        .filter(|it| !it["problem"].is_null())
-        .map(line)
-        .collect()
+    let has_counts = |page: &Value| {
+        ["failure", "warning", "updating"].map(|it| lines(page, it).len())
+            == [failures, warnings, 0]
+    };
+    let page = console.until("/api/problems", None, has_counts).await;
+    [lines(&page, "failure"), lines(&page, "warning")].concat()
 }
 
 /// Waits until an Ingestor's condition `Ready` is true, with this reason.
@@ -78,9 +71,9 @@ async fn check_and_page_name_what_does_not_work() {
     rules.create_from(rule.unwrap()).await;
     let lines = until_page_counts(&dev, dir.path(), 3, 0).await;
     let expected = [
-        "Not working: Ingestor demo/orders",
-        "Not working: Destination demo/chat",
-        "Not working: RemediationRule demo/old-certificate",
+        "failure: Ingestor demo/orders has a spec that isn't applied",
+        "failure: Destination demo/chat isn't ready",
+        "failure: RemediationRule demo/old-certificate has a spec that isn't applied",
     ];
     assert_eq!(lines, expected);
     let checked = dev.run("check --timeout=1s", "").await;
@@ -133,7 +126,7 @@ async fn cut_details_are_counted_across_restarts() {
     dev.api::<Ingestor>().await.create_from(orders).await;
     send_until_cut(&dev, 1).await;
     let lines = until_page_counts(&dev, dir.path(), 0, 1).await;
-    assert_eq!(lines, ["Warning: Ingestor demo/orders"]);
+    assert_eq!(lines, ["warning: Ingestor demo/orders is degraded"]);
     let note = "note: Ingestor demo/orders is degraded: DetailsTruncated";
     dev.run("check", "").await.complains(0, note);
     dev.stop().await;

@@ -6,6 +6,7 @@ mod console_verbs;
 mod dev;
 mod laptop;
 mod network;
+mod overview;
 mod responses;
 mod routes;
 mod sessions;
@@ -98,6 +99,21 @@ async fn a_laptop_reaches_all_gateways() {
     let mut world = World::start().await;
     laptop::listen_gets_the_events_of_both_gateways(&world).await;
     laptop::the_page_names_a_silent_gateway(&mut world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-long"]
+async fn the_overview_says_what_it_lacks() {
+    if network::run_in_own_namespace("e2e::teams::the_overview_says_what_it_lacks") {
+        return;
+    }
+    let mut world = World::start().await;
+    let _core = world.start_core();
+    let ui = world.start_command("token-events", "ui -n shop --also bank -o json");
+    let console = crate::console::Console::of_ui(ui).await;
+    overview::a_missing_right_is_no_outage(&world, &console).await;
+    overview::a_gateway_says_that_it_counts_only_itself(&world, &console).await;
+    overview::a_frozen_gateway_hides_no_waiting_event(&world, &console).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,8 +1,6 @@
 //! Tests gateways that start without a flag which they had before, as after a slip in a GitOps repository.
 
 use api::Ingestor;
-use http::Request;
-use http_body_util::Full;
 use serde_json::{Value, json};
 
 use super::{
@@ -11,7 +9,8 @@ use super::{
 };
 use crate::{
     command::zen_fabric,
-    common::{assert_contains, eventually, web::Sender},
+    common::{assert_contains, eventually},
+    console::Console,
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -48,13 +47,12 @@ async fn reports_without_store(fleet: &mut Fleet) -> (String, Value) {
     let line = format!("check --timeout=1s --kubeconfig {kubeconfig} --metrics-url {admin}");
     let out = zen_fabric(&line).await.out;
     assert_contains(&out, "the journal accepts events");
-    let token = std::fs::read_to_string(fleet.gateways[0].data.join("page-token")).unwrap();
-    let request = Request::get(format!("{admin}/page/fleet"))
-        .header("authorization", format!("Bearer {}", token.trim()))
-        .body(Full::default());
-    let mut page = Sender::new().send(request.unwrap()).await.unwrap().json();
+    let console = Console::of_admin_port(admin, &fleet.gateways[0].data);
+    let page = console.get("/api/fleet").await.json();
     fleet.gateways[0].stop().await;
-    (out, page["leftStore"].take())
+    let mut problems = page["problems"].as_array().unwrap().iter();
+    let left = problems.find_map(|it| it["title"].as_str()?.split_once(" runs without "));
+    (out, left.map(|(_, store)| store).into())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -157,6 +157,11 @@ impl Caller {
         &self.pasted.kubectl
     }
 
+    /// Returns the program alone, for the commands that ask no cluster, such as `init` and `send`.
+    pub fn program(&self) -> &str {
+        &self.pasted.program
+    }
+
     pub fn clock(&self) -> &Arc<dyn Clock> {
         &self.shared.clock
     }

@@ -6,6 +6,7 @@ use axum::Router;
 
 use crate::{
     caller::{Caller, Identity, Kind, Offer, Shared},
+    fleet::FleetHistory,
     pasted::Pasted,
     routes,
 };
@@ -18,7 +19,7 @@ use ops::kube::kubeconfig::Selection;
 
 /// What only the gateway knows in whose process the console runs.
 pub struct OwnGateway {
-    pub fleet: Arc<page::Fleet>,
+    pub fleet: Arc<FleetHistory>,
     /// `None`: it has no store.
     pub store: Option<StoreSource>,
 }

@@ -14,6 +14,8 @@ const PROGRAM: &str = "zen-fabric";
 /// What stands in a command in place of each program's name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pasted {
+    /// Without the flags that name the cluster.
+    pub(crate) program: String,
     pub(crate) zen_fabric: String,
     pub(crate) kubectl: String,
 }
@@ -50,6 +52,7 @@ impl Pasted {
         };
         flags.extend(context.map(|name| format!(" --context={}", shell_word(name))));
         Self {
+            program: shell_word(program),
             zen_fabric: format!("{variable}{}{flags}", shell_word(program)),
             kubectl: format!("{variable}kubectl{flags}"),
         }

@@ -24,6 +24,9 @@ pub(crate) fn api() -> Router {
         crate::findings::routes(),
         crate::mapping::routes(),
         crate::me::routes(),
+        crate::problems::routes(),
+        crate::overview::routes(),
+        crate::fleet::routes(),
     ];
     let unknown = async || {
         let detail = "the server has no such route: if it was upgraded, reload the page";

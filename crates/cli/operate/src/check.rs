@@ -11,7 +11,7 @@ mod history_size;
 mod incoming;
 pub mod leader;
 mod lost_nodes;
-pub(crate) mod metrics;
+pub mod metrics;
 pub mod missing_journals;
 pub mod objects;
 mod observation_limit;
@@ -21,7 +21,7 @@ mod processes;
 mod regions;
 mod release;
 pub mod repeats;
-mod second_copies;
+pub mod second_copies;
 mod store;
 mod team;
 pub mod team_gateways;
@@ -361,7 +361,7 @@ pub(super) async fn why_statuses_may_be_stale(
 }
 
 /// Checks whether each bucket has an owner that is alive.
-fn check_bucket_owners(map: &ShardMapSpec) -> Finding {
+pub fn check_bucket_owners(map: &ShardMapSpec) -> Finding {
     let buckets = usize::from(map.buckets);
     let has_live_owner = |grant: &Grant| map.state(&grant.owner).is_some_and(MemberState::lives);
     let owned = map

@@ -207,13 +207,7 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
         Some((leader, term)) => writeln!(out, "leader    {leader}, term {term}")?,
         None => writeln!(out, "leader    none")?,
     }
-    let owned: usize = members.iter().map(|member| member.buckets).sum();
-    let unowned = usize::from(status.buckets).saturating_sub(owned);
-    writeln!(
-        out,
-        "map       version {}: {owned} of {} buckets owned, {unowned} by nobody, {} moving",
-        status.version, status.buckets, status.moving
-    )?;
+    writeln!(out, "map       {}", describe_map(status))?;
     let backlog: u64 = members.iter().filter_map(|member| member.backlog).sum();
     let events = |missing: &Missing| u64::try_from(missing.events).unwrap_or(0);
     let missing_backlog: u64 = status.missing.iter().map(events).sum();
@@ -223,11 +217,7 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
         backlog.saturating_add(missing_backlog)
     )?;
     for missing in &status.missing {
-        writeln!(
-            out,
-            "missing   gateway {} since {}: {} accepted events wait in its journal",
-            missing.gateway, missing.since, missing.events
-        )?;
+        writeln!(out, "missing   {}", describe_missing(missing))?;
     }
     let StoredObservations { count, limit } = status.observations;
     if limit > 0 {
@@ -256,6 +246,23 @@ fn print_fleet(status: &Status, out: &mut dyn io::Write) -> io::Result<()> {
         writeln!(out, "\nsources by name: `kubectl get ingestors -A`")?;
     }
     Ok(())
+}
+
+/// Says how many buckets have an owner.
+pub fn describe_map(status: &Status) -> String {
+    let owned: usize = status.members.iter().map(|member| member.buckets).sum();
+    let unowned = usize::from(status.buckets).saturating_sub(owned);
+    format!(
+        "version {}: {owned} of {} buckets owned, {unowned} by nobody, {} moving",
+        status.version, status.buckets, status.moving
+    )
+}
+
+pub fn describe_missing(missing: &Missing) -> String {
+    format!(
+        "gateway {} since {}: {} accepted events wait in its journal",
+        missing.gateway, missing.since, missing.events
+    )
 }
 
 /// Returns the table row of an Ingestor that watches objects or logs: its name, how many changes or lines it has seen,

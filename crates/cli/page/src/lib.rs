@@ -10,8 +10,6 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
-pub mod fleet;
-mod health;
 mod letters;
 pub mod proxy;
 mod server;
@@ -19,9 +17,7 @@ mod team;
 mod traffic;
 pub mod ui;
 
-pub use fleet::Fleet;
-pub use health::HealthReader;
-pub use server::{PageServer, ServerState, add_security_headers, routes, static_files};
+pub use server::{PageServer, ServerState, add_security_headers, static_files};
 pub use team::{GatewayParts, TeamServer, journal_routes_for_teams};
 
 #[cfg(test)]

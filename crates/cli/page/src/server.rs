@@ -1,6 +1,4 @@
-//! Serves the page and its data over HTTP. The caller of [`routes`] protects the data with a token.
-
-mod objects;
+//! Serves the page and its data over HTTP.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -12,7 +10,6 @@ use admin::journals::{StoreSource, StoreStatus};
 use api::{DecisionSpec, session::Level};
 use axum::{
     Json, Router,
-    extract::{DefaultBodyLimit, State},
     http::{HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
     routing::get,
@@ -23,19 +20,14 @@ use history::recent::Recent;
 use journal::Journal;
 use parking_lot::Mutex;
 use serde::Serialize;
-use serde_json::Value;
 
 use crate::{
-    fleet::Fleet,
-    health::HealthReader,
     letters::{self, DeadLetterScan, DeadLetters},
     ui::{self, Context},
 };
 
 /// Maximum number of cached mappings. Beyond it, all are forgotten and read again.
 const MAX_MAPPINGS: usize = 4_096;
-
-const MAX_MAPPING_BYTES: usize = 64 * 1_024;
 
 /// Content security policy of the page: scripts and styles come only from the server, and no text becomes markup.
 const CSP: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; \
@@ -51,9 +43,9 @@ macro_rules! scripts {
 
 #[rustfmt::skip]
 const SCRIPTS: &[(&str, &str)] = scripts![
-    "address", "chart", "dom", "event", "events", "filters", "fleet", "format", "listing",
-    "objects", "observations", "overview", "page", "payload", "problems", "refused",
-    "remediations", "rules", "search", "server", "start", "token", "unsent"
+    "address", "dom", "event", "events", "filters", "format", "listing",
+    "observations", "page", "payload",
+    "remediations", "rules", "search", "server", "token", "unsent"
 ];
 
 /// Serves what only a gateway's own page has: mappings to try, the objects of all namespaces, and the fleet.
@@ -61,8 +53,6 @@ pub struct PageServer {
     pub journal: Arc<dyn Journal>,
     pub recent: Arc<Recent>,
     pub history: Option<Arc<history::History>>,
-    pub fleet: Arc<Fleet>,
-    pub health: Arc<HealthReader>,
     pub clock: Arc<dyn Clock>,
     /// Name of the gateway's Pod, or of this machine.
     pub gateway_name: String,
@@ -122,15 +112,6 @@ pub fn static_files() -> Router {
     router
 }
 
-/// Serves the views Objects, Mapping and Fleet.
-pub fn routes(page: Arc<PageServer>) -> Router {
-    Router::new()
-        .route("/page/objects", get(objects::list))
-        .route("/page/fleet", get(fleet))
-        .layer(DefaultBodyLimit::max(MAX_MAPPING_BYTES + 4_096))
-        .with_state(page)
-}
-
 /// Adds the HTTP headers by which browsers protect the page, such as its content security policy.
 pub async fn add_security_headers(mut response: Response) -> Response {
     let headers = response.headers_mut();
@@ -146,12 +127,6 @@ pub async fn add_security_headers(mut response: Response) -> Response {
         headers.insert(name, HeaderValue::from_static(value));
     }
     response
-}
-
-/// Answers `GET /page/fleet` with the cores, their shards, the last takeovers and the store.
-async fn fleet(State(page): State<Arc<PageServer>>) -> Json<Value> {
-    let store = page.store.as_ref().map(|status| status());
-    Json(page.fleet.to_json(page.clock.now(), store.as_ref()))
 }
 
 /// Answers with the result of `work` as JSON. It gets a thread of its own, since an expression may take long.

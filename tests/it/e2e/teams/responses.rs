@@ -314,7 +314,7 @@ pub(super) async fn no_command_prints_them(world: &World) {
 
     let (_ui, link) = start_ui(world, VIEWER).await;
     let (origin, token) = link.split_once("/#").unwrap();
-    let request = Request::get(format!("{origin}/ui/objects?namespace=shop"));
+    let request = Request::get(format!("{origin}/api/namespaces/shop/overview"));
     let request = request.header("authorization", format!("Bearer {token}"));
     let request = request.body(Full::default()).unwrap();
     let objects = Sender::new().send(request).await.unwrap().text();

@@ -194,7 +194,7 @@ pub(super) async fn no_other_port_or_route_is_open(world: &World) {
         "/events",
         "/metrics",
         "/tallies",
-        "/page/objects",
+        "/api/problems",
         "/history/search",
     ] {
         assert_refused(

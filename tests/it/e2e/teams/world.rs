@@ -337,7 +337,7 @@ impl World {
         core
     }
 
-    fn gateway_data(&self, number: usize) -> PathBuf {
+    pub(super) fn gateway_data(&self, number: usize) -> PathBuf {
         self.installation.data(&format!("gateway-{number}"))
     }
 

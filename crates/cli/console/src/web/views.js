@@ -1,6 +1,9 @@
 // The views, in the order of the navigation. A view's `name` is the one that address.js gives to its paths.
 
 // import: problems
+import { FirstPage } from './first-page.js';
+import { Fleet } from './fleet.js';
+import { Overview } from './overview.js';
 
 // import: events
 
@@ -22,9 +25,9 @@ import { Mapping } from './mapping.js';
 
 /** @type {ViewEntry[]} */
 export const VIEWS = [
-  { name: 'problems', title: 'Problems', icon: 'inbox', isGlobal: true },
-  { name: 'fleet', title: 'Fleet', icon: 'fleet', isGlobal: true },
-  { name: 'overview', title: 'Overview', icon: 'chart' },
+  { name: 'problems', title: 'Problems', icon: 'inbox', isGlobal: true, component: FirstPage },
+  { name: 'fleet', title: 'Fleet', icon: 'fleet', isGlobal: true, component: Fleet },
+  { name: 'overview', title: 'Overview', icon: 'chart', component: Overview },
   //
   { name: 'events', title: 'Events', icon: 'list' },
   //

@@ -87,7 +87,8 @@ fn left_store(text: &str) -> Option<&str> {
     rest.split('"').next()
 }
 
-fn left_store_message(name: &str, store: &str) -> String {
+/// Says that the gateway `name` runs without a store that may still have events.
+pub fn left_store_message(name: &str, store: &str) -> String {
     format!(
         "{name} runs without {store}, which it hasn't seen drained: events that wait there aren't delivered. Set the store again, and drain it as docs/store.md#turn-it-off says. If it is empty or gone, delete the folder `store` on the gateway's volume, and restart the gateway"
     )

@@ -74,7 +74,8 @@ impl CopyingGateways {
     }
 }
 
-fn no_taker(name: &str, copies: &SecondCopies) -> Finding {
+/// Says why no gateway would take second copies of the gateway `name`.
+pub fn no_taker(name: &str, copies: &SecondCopies) -> Finding {
     let of_peers = copies.peers().iter().filter_map(|peer| {
         let problem = peer.problem.as_ref()?;
         Some(format!("{}: {problem}", peer.gateway))

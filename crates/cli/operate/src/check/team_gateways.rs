@@ -30,7 +30,7 @@ pub(super) async fn check(
         let clients = journals.clients.iter();
         let answers = try_join_all(clients.map(|it| it.traffic::<Traffic>("1h"))).await?;
         let queues = answers.into_iter().flat_map(|it| it.destinations);
-        Ok(judge_queues(&Vec::from_iter(queues), report))
+        Ok(judge_queues(&queues.collect::<Vec<_>>(), report))
     };
     let answer = tokio::time::timeout(TIMEOUT, Box::pin(asking)).await;
     answer.map_err(|_elapsed| format!("they didn't answer within {TIMEOUT:?}"))?
