@@ -28,7 +28,7 @@ pub(crate) struct Console {
     pub(crate) origin: String,
     pub(crate) token: String,
     /// `zen-fabric ui`, which ends with this value. `None`: `dev` or a gateway serves the console.
-    pub(crate) process: Option<Process>,
+    _process: Option<Process>,
 }
 
 impl Console {
@@ -44,7 +44,7 @@ impl Console {
         Self {
             origin: url.to_owned(),
             token: fs::read_to_string(data.join(PAGE_FILE)).unwrap(),
-            process: None,
+            _process: None,
         }
     }
 
@@ -55,7 +55,7 @@ impl Console {
         Self {
             origin: origin.to_owned(),
             token: token.to_owned(),
-            process: Some(process),
+            _process: Some(process),
         }
     }
 

@@ -19,7 +19,7 @@ fn run_with(packages: &str, scenario: &str, argument: &str) {
     stdout_of(&mut node_command(packages, scenario, argument));
 }
 
-fn node_command(packages: &str, scenario: &str, argument: &str) -> Command {
+pub(crate) fn node_command(packages: &str, scenario: &str, argument: &str) -> Command {
     let mut node = Command::new("node");
     node.arg(root().join("tests/page").join(scenario))
         .arg(provided::find(packages).unwrap().join("node_modules"))

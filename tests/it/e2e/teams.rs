@@ -2,10 +2,12 @@
 //! `zen-fabric dev`.
 
 mod commands;
+mod console;
 mod console_verbs;
 mod dev;
 mod laptop;
 mod network;
+mod open_page;
 mod overview;
 mod responses;
 mod routes;
@@ -32,7 +34,9 @@ async fn only_those_with_the_right_see_events() {
     routes::only_the_path_selects(&world).await;
     routes::search_reveals_no_payload(&world).await;
     routes::no_other_port_or_route_is_open(&world).await;
-    laptop::ui_is_no_general_proxy(&world).await;
+    console::ui_is_no_general_proxy(&world).await;
+    console::a_gateway_shows_only_its_own_events_and_says_so(&world).await;
+    console::a_missing_right_is_no_outage_and_a_deleted_session_is_replaced(&world).await;
     sessions::end_when_deleted_or_old(&world).await;
     routes::a_new_namespace_inherits_nothing(&world).await;
     sessions::never_work_if_unchecked(&world).await;
@@ -91,14 +95,38 @@ async fn a_viewer_sees_no_text_of_a_response() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs kube-apiserver, helm, chromium and network namespaces: make test-ignored"]
+#[ignore = "needs kube-apiserver, helm and network namespaces: make test-ignored"]
 async fn a_laptop_reaches_all_gateways() {
     if network::run_in_own_namespace("e2e::teams::a_laptop_reaches_all_gateways") {
         return;
     }
-    let mut world = World::start().await;
+    let world = World::start().await;
     laptop::listen_gets_the_events_of_both_gateways(&world).await;
-    laptop::the_page_names_a_silent_gateway(&mut world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver, helm, chromium and network namespaces: make test-long"]
+async fn a_browser_shows_each_level_and_follows_the_gateways() {
+    let name = "e2e::teams::a_browser_shows_each_level_and_follows_the_gateways";
+    if network::run_in_own_namespace(name) {
+        return;
+    }
+    let mut world = World::start().await;
+    open_page::shows_each_level_its_part(&world).await;
+    open_page::follows_a_scale_up_a_rollout_and_a_lost_api_server(&mut world).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs kube-apiserver, helm, chromium, SeaweedFS and network namespaces: make test-long"]
+async fn a_browser_shows_the_journal_of_a_silent_gateway() {
+    let name = "e2e::teams::a_browser_shows_the_journal_of_a_silent_gateway";
+    if network::run_in_own_namespace(name) {
+        return;
+    }
+    let server = Store::start(&std::env::temp_dir()).await.unwrap();
+    let link = server.link().await.unwrap();
+    let mut world = World::start_with(Some(&server.flags(&link, "page").join(" "))).await;
+    open_page::finds_the_stored_journal_of_a_silent_gateway(&mut world).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -87,6 +87,7 @@ impl<T> Answer<T> {
     }
 
     /// Sets the time of data that was read before this request.
+    #[expect(clippy::wrong_self_convention, reason = "it has its field's name")]
     pub fn as_of(self, as_of: Millis) -> Self {
         Self { as_of, ..self }
     }

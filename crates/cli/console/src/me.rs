@@ -11,10 +11,10 @@ use crate::{
     caller::{Asking, Caller, Kind},
 };
 use api::session::Level;
+use base::text::error_chain;
 use locate::{
     following::{self, Sighting},
     session::missing_right,
-    team::journal_name,
 };
 
 const API_SERVER: &str = "the API server";
@@ -50,7 +50,6 @@ struct Me {
 #[derive(Default, Serialize)]
 struct Access {
     level: Option<Level>,
-    /// With a store, these are journals.
     gateways: Vec<Gateway>,
     /// Why the caller lacks a view, by its name. An outage takes no view away.
     unavailable: BTreeMap<&'static str, String>,
@@ -62,8 +61,7 @@ struct Access {
 #[derive(Serialize)]
 struct Gateway {
     name: String,
-    /// `gateway` or `journal`.
-    noun: &'static str,
+    /// Why it doesn't answer.
     problem: Option<String>,
 }
 
@@ -148,11 +146,11 @@ impl Access {
             let why = missing_right(user, namespace, Level::Payloads);
             self.unavailable.insert("mapping", why);
         }
-        let clients = sighting.journals.clients.iter();
-        self.gateways.extend(clients.map(|client| Gateway {
-            name: journal_name(client).to_owned(),
-            noun: client.noun(),
-            problem: client.known_problem(),
-        }));
+        let gateways = sighting.gateways.iter().zip(&sighting.survey.failures);
+        self.gateways
+            .extend(gateways.map(|(name, failure)| Gateway {
+                name: name.clone(),
+                problem: failure.as_ref().map(|it| error_chain(it)),
+            }));
     }
 }

@@ -38,7 +38,11 @@ impl Pasted {
         let files = cluster.iter().flat_map(|it| &it.files);
         let files = files.map(|file| path::absolute(file).unwrap_or_else(|_| file.clone()));
         let context = cluster.and_then(|it| it.context.as_deref());
-        Self::of(program.unwrap_or(PROGRAM), &Vec::from_iter(files), context)
+        Self::of(
+            program.unwrap_or(PROGRAM),
+            &files.collect::<Vec<_>>(),
+            context,
+        )
     }
 
     fn of(program: &str, files: &[PathBuf], context: Option<&str>) -> Self {

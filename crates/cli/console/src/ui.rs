@@ -114,7 +114,8 @@ async fn connect(args: &Args, environment: &Environment) -> Result<(Caller, Name
 
 /// Returns the namespaces that the flags name. Without any flag, they are all, if the user may list all Ingestors.
 async fn offer(args: &Args, first: &Namespace) -> Result<Offer, Failure> {
-    let others = BTreeSet::from_iter(args.also.iter().filter(|it| **it != first.name));
+    let others = args.also.iter().filter(|it| **it != first.name);
+    let others: BTreeSet<_> = others.collect();
     let named = others.iter().map(|name| ("--also", *name));
     let named = named.chain([("--namespace", &first.name)]);
     try_join_all(named.map(|(flag, name)| require_namespace(&first.api, flag, name))).await?;

@@ -2,10 +2,13 @@
 //!
 //! ```text
 //!  request ─▶ the last sighting, if it is younger than 5 s
-//!          └▶ a lookup: session, Pods, survey ─▶ its sighting, or after 2 s the last one
+//!          └▶ a lookup: session, Pods, survey ─▶ its sighting, or the last one if it is slow
 //! ```
 //!
 //! Nothing is looked up while nobody asks.
+
+#[cfg(test)]
+mod tests;
 
 use std::{
     collections::HashMap,
@@ -31,8 +34,8 @@ use wire::FleetNames;
 /// Time for which a sighting is used, from the start of its lookup.
 pub const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Longest wait for a gateway that gives no sign of life, and for a lookup if there is an earlier one.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+/// Longest wait for a lookup if there is an earlier one. It is a little more than a silent gateway costs.
+const PATIENCE: Duration = Duration::from_millis(2_750);
 
 /// Age up to which a sighting stands in for a slow lookup.
 const MAX_AGE: Duration = Duration::from_secs(30);

@@ -172,15 +172,6 @@ impl Client {
         }
     }
 
-    /// Returns why requests will fail, as far as that is known without asking.
-    pub fn known_problem(&self) -> Option<String> {
-        match &self.journal {
-            Journal::Local => self.transport.teams_port()?.silence(),
-            Journal::Stored(journal) => journal.known_problem(),
-            Journal::Missing(why) => Some(why.clone()),
-        }
-    }
-
     pub const fn has_store(&self) -> bool {
         self.journal_name.is_some()
     }

@@ -14,7 +14,6 @@ use tokio::time::timeout;
 
 use crate::{
     fleet::FleetClient,
-    following::PATIENCE,
     http::{ANSWER_LIMIT, TIMEOUT},
     session::{Levels, Secret, Session},
 };
@@ -42,6 +41,9 @@ const BUSY_PATIENCE: Duration = Duration::from_secs(5);
 
 /// Pause before a refused request is repeated. A watch mostly lags by less.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Longest wait for a followed gateway's sign of life.
+const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Time after which a followed gateway that hasn't answered a request is asked for a sign of life, again and again.
 const PROBE_AFTER: Duration = Duration::from_millis(250);
@@ -183,10 +185,6 @@ impl TeamsPort {
         *self.silence.lock() = answer.err();
     }
 
-    pub(crate) fn silence(&self) -> Option<String> {
-        self.silence.lock().clone()
-    }
-
     /// Asks for a sign of life. That the gateway refuses the request is proof enough.
     async fn probe(&self, limit: Duration) -> Result<(), String> {
         let probing = timeout(limit, self.send(&Method::GET, "/v1", "", None));
@@ -214,7 +212,16 @@ impl TeamsPort {
     /// Returns whether the API server says that the gateway's Pod doesn't exist.
     pub async fn has_no_pod(&self) -> bool {
         let (client, namespace) = (&self.session.client, &self.fleet.namespace);
-        added::exists(client, namespace, &self.pod, self.port).await == Ok(false)
+        let limit = if self.is_followed {
+            PROBE_AFTER
+        } else {
+            PROBE_TIMEOUT
+        };
+        let exists = timeout(
+            limit,
+            added::exists(client, namespace, &self.pod, self.port),
+        );
+        exists.await == Ok(Ok(false))
     }
 
     /// Returns the names that the gateways of this one's fleet have now.
@@ -230,7 +237,8 @@ impl TeamsPort {
         path: &str,
         json: &str,
     ) -> Result<(StatusCode, Bytes), String> {
-        if let Some(why) = self.silence() {
+        let silence = self.silence.lock().clone();
+        if let Some(why) = silence {
             return Err(why);
         }
         let route = path.split('?').next().unwrap_or_default();

@@ -9,7 +9,10 @@ pub(super) const NETWORK: &str = "10.244.0.0/24";
 
 pub(super) const API_SERVER: &str = "10.244.0.1";
 pub(super) const RECEIVER: &str = "10.244.0.2";
-pub(super) const GATEWAYS: [&str; 2] = ["10.244.0.10", "10.244.0.11"];
+
+pub(super) fn gateway_address(number: usize) -> String {
+    format!("10.244.0.{}", 10 + number)
+}
 
 const IS_INSIDE: &str = "TEST_HAS_OWN_NETWORK";
 
@@ -33,6 +36,7 @@ pub(super) fn run_in_own_namespace(test: &str) -> bool {
     command.arg(env::current_exe().unwrap());
     command.args([test, "--exact", "--ignored", "--nocapture"]);
     let output = stdout_of(command.env(IS_INSIDE, "true"));
+    print!("{output}");
     assert_contains(&output, "1 passed");
     true
 }

@@ -5,17 +5,16 @@ use axum::{
     response::Redirect,
     routing::{MethodRouter, post},
 };
-use http::{Request, StatusCode};
-use http_body_util::Full;
+use http::StatusCode;
 use serde_json::{Value, json};
 
 use super::{
-    laptop::start_ui,
+    console::start_ui,
     network::RECEIVER,
     world::{World, id_of, json_lines},
 };
 use crate::{
-    common::{api::ingestor_manifest, assert_contains, eventually, found, web::Sender},
+    common::{api::ingestor_manifest, assert_contains, eventually, found},
     e2e::process::Process,
     repository::read,
 };
@@ -312,12 +311,11 @@ pub(super) async fn no_command_prints_them(world: &World) {
         assert_contains(&all, part);
     }
 
-    let (_ui, link) = start_ui(world, VIEWER).await;
-    let (origin, token) = link.split_once("/#").unwrap();
-    let request = Request::get(format!("{origin}/api/namespaces/shop/overview"));
-    let request = request.header("authorization", format!("Bearer {token}"));
-    let request = request.body(Full::default()).unwrap();
-    let objects = Sender::new().send(request).await.unwrap().text();
-    assert_contains(&objects, "500 Internal Server Error");
+    let console = start_ui(world, VIEWER, "-n shop").await;
+    let has_status = |it: &Value| it.to_string().contains("500 Internal Server Error");
+    let mut objects = String::new();
+    for path in ["/api/problems", "/api/namespaces/shop/overview"] {
+        objects += &console.until_any(path, None, has_status).await.to_string();
+    }
     assert_no_text("the web UI", &objects);
 }

@@ -15,16 +15,18 @@ use http::Request;
 use http_body_util::{BodyExt as _, Full};
 use kube::{Client, client::Body};
 use ops::kube::client::from_kubeconfig;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::network::{API_SERVER, GATEWAYS, NETWORK, RECEIVER};
+use super::network::{API_SERVER, NETWORK, RECEIVER, gateway_address};
 use crate::{
     command::{Output, zen_fabric_with},
     common::{
         api::ingestor_manifest, eventually, found, root, stdout_of, tls::ClientCa, web::Sender,
     },
-    e2e::process::{Installation, Process},
+    console::Console,
+    e2e::process::{Installation, Process, send_signal},
 };
 
 pub(super) const LEVELS: [&str; 3] = ["events", "payloads", "resend"];
@@ -35,6 +37,9 @@ pub(super) const LOGINS: [&str; 3] = ["certificate", "token", "account"];
 /// `banker` has the level `resend` in `bank`, and `erase` in `lab`. `stranger` has `resend` in `shop`, but isn't in
 /// `teams.subjects`.
 const OTHER_USERS: [&str; 2] = ["banker", "stranger"];
+
+/// The chart's number of gateways.
+const GATEWAYS: usize = 2;
 
 const NAMESPACES: [&str; 3] = ["shop", "bank", "lab"];
 
@@ -49,6 +54,8 @@ pub(super) struct World {
     pub(super) received: Arc<Mutex<Vec<String>>>,
     pub(super) cluster: RealCluster,
     installation: Installation,
+    /// The flags that give the gateways a store.
+    store: Option<String>,
     dir: TempDir,
 }
 
@@ -154,6 +161,7 @@ impl World {
             gateways: Vec::new(),
             received: Arc::default(),
             installation: Installation::new(cluster.kubeconfig(&User::gateway())).await,
+            store: store.map(str::to_owned),
             cluster,
             dir,
         };
@@ -164,10 +172,10 @@ impl World {
             world.create_ingestor(namespace);
         }
         world.create_users(&client_ca);
-        for (number, address) in GATEWAYS.into_iter().enumerate() {
-            world.start_gateway(number, address, store).await;
+        for _ in 0..GATEWAYS {
+            world.add_gateway().await;
         }
-        for gateway in 0..GATEWAYS.len() {
+        for gateway in 0..GATEWAYS {
             for namespace in NAMESPACES {
                 world.post(gateway, namespace, "0").await;
                 // An event that has passed three Destinations becomes a dead letter at once.
@@ -301,12 +309,32 @@ impl World {
         }
     }
 
+    pub(super) async fn add_gateway(&mut self) {
+        let gateway = self.start_gateway(self.gateways.len()).await;
+        self.gateways.push(gateway);
+    }
+
+    /// Gives a gateway a new Pod and a new process on its old volume, as a rollout does.
+    pub(super) async fn replace_gateway(&mut self, number: usize) {
+        let old = &mut self.gateways[number];
+        if old.child.is_running() {
+            send_signal(old.pid(), Signal::TERM).unwrap();
+            old.ended().await;
+        }
+        self.kubectl(&format!(
+            "-n zen-system delete pod zen-fabric-gateway-{number} --force"
+        ));
+        fs::remove_file(self.gateway_data(number).with_extension("ready.json")).ok();
+        self.gateways[number] = self.start_gateway(number).await;
+    }
+
     /// Starts a gateway, and creates the Pod that has its address. No kubelet runs.
-    async fn start_gateway(&mut self, number: usize, address: &str, store: Option<&str>) {
+    async fn start_gateway(&self, number: usize) -> Process {
+        let (address, store) = (gateway_address(number), self.store.as_ref());
         let pod = format!("zen-fabric-gateway-{number}");
         let mut flags = format!(
             "--gateway-port=0 --journal-port=0 --teams-bind={address} --teams-port=8087 --history-bytes=64MiB \
-             --receiver-networks={NETWORK} --log-format=json"
+             --receiver-networks={NETWORK} --log-format=json --admin-bind=0.0.0.0"
         );
         flags.extend(store.map(|store| format!(" {store} --store-journal={pod}")));
         let data = self.gateway_data(number);
@@ -319,7 +347,16 @@ impl World {
             "-n zen-system patch pod {pod} --subresource=status --type=merge -p {status}"
         ));
         gateway.ready::<Value>().await;
-        self.gateways.push(gateway);
+        gateway
+    }
+
+    pub(super) fn console_of_gateway(&self, number: usize) -> Console {
+        let ready: Value = serde_json::from_str(&self.gateways[number].ready_file()).unwrap();
+        let url = ready["admin"]
+            .as_str()
+            .unwrap()
+            .replace("0.0.0.0", "127.0.0.1");
+        Console::of_admin_port(&url, &self.gateway_data(number))
     }
 
     /// Starts a core, without which no object gets a status.

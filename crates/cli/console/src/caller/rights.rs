@@ -18,7 +18,7 @@ use locate::session::is_allowed;
 /// Time for which a permission is believed. A view asks every 5 s, so a removed right ends within five minutes.
 const ALLOWED_FOR: Duration = Duration::from_secs(290);
 
-/// Time for which a refusal is believed. It is short, since somebody may be waiting for a RoleBinding.
+/// Time for which a refusal is believed. It is short, since somebody may be waiting for a right.
 const REFUSED_FOR: Duration = Duration::from_secs(30);
 
 /// Longest wait for a review, which the API server answers from memory.

@@ -23,29 +23,16 @@ pub struct StoredJournal {
     gateways: Vec<Arc<Transport>>,
     /// Index of the gateway that served it last. `None`: the gateways must be asked.
     holder: Arc<Mutex<Option<usize>>>,
-    /// Why no gateway served it at the survey.
-    unserved: Option<String>,
 }
 
 impl StoredJournal {
     /// `lists` has the answers of `gateways`, in their order.
     pub(super) fn new(name: &str, gateways: &[Arc<Transport>], lists: &Lists) -> Self {
-        let holder = lists.holder_of(name);
         Self {
             name: name.to_owned(),
             gateways: gateways.to_vec(),
-            holder: Arc::new(Mutex::new(holder.clone().ok())),
-            unserved: holder.err(),
+            holder: Arc::new(Mutex::new(lists.holder_of(name).ok())),
         }
-    }
-
-    /// Returns why it isn't served, as far as that is known without asking.
-    pub(crate) fn known_problem(&self) -> Option<String> {
-        let why = self
-            .unserved
-            .as_ref()
-            .filter(|_| self.holder.lock().is_none());
-        why.map(|why| not_served(why).to_string())
     }
 
     /// Sends a request, and follows the journal if it has moved: its cursors and ids hold at every gateway. The
