@@ -1,4 +1,4 @@
-//! Offers one journal of a gateway, the local one or a stored one, to cores, commands, teams and the web page.
+//! Offers one journal of a gateway, the local one or a stored one, to cores, commands and teams.
 
 use std::sync::Arc;
 

@@ -49,6 +49,7 @@ mod long_suite;
 mod page;
 mod peer;
 mod privileges;
+mod recent_events;
 mod reference;
 mod remediation;
 mod repository;

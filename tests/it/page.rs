@@ -80,11 +80,14 @@ fn a_bolt_app_answers_through_the_gateway_as_it_does_directly() {
 
 #[test]
 fn sender_text_is_no_markup() {
-    let scripts = files("crates/cli/page/src/web", "js");
+    let mut scripts = files("crates/cli/console/src/web", "js");
+    // Preact sets markup only for the property `dangerouslySetInnerHTML`.
+    scripts.retain(|script| !script.ends_with("vendor/preact.js"));
     assert!(!scripts.is_empty());
     for script in scripts {
         for word in [
             "innerHTML",
+            "dangerouslySetInnerHTML",
             "outerHTML",
             "insertAdjacentHTML",
             "document.write",
@@ -93,7 +96,7 @@ fn sender_text_is_no_markup() {
             assert!(!read(&script).contains(word), "{script:?} has {word}");
         }
     }
-    let page = read("crates/cli/page/src/web/page.html");
+    let page = read("crates/cli/console/src/web/page.html");
     for word in [" style=", " onclick=", "<style", "javascript:"] {
         assert!(!page.contains(word), "page.html has {word}");
     }

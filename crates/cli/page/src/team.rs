@@ -10,7 +10,7 @@ mod journals;
 mod letters;
 mod limits;
 mod live;
-pub(crate) mod route;
+mod route;
 mod traffic;
 mod undelivered;
 
@@ -50,7 +50,7 @@ use history::{History, dead_letters::Events, recent::Recent, tap::Taps};
 use ops::admin_port::ErrorResponse;
 
 /// Maximum size of a request's body: ten thousand ids. All requests in flight then hold 32 MiB.
-pub(crate) const MAX_BODY_BYTES: usize = 256 << 10;
+const MAX_BODY_BYTES: usize = 256 << 10;
 
 /// Number of requests that change one journal at a time. Each may hold 29 MiB of events until its commit.
 const MAX_CHANGES: usize = 4;

@@ -26,7 +26,7 @@ use ops::admin_port::ErrorResponse;
 
 with_names! {
     #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-    pub(crate) enum Route: name {
+    pub(super) enum Route: name {
         Traffic = "traffic",
         Letters = "letters",
         LetterPayload = "payload",
@@ -49,7 +49,7 @@ with_names! {
 
 impl Route {
     /// Returns the pattern of the route's path.
-    pub(crate) fn path(self) -> String {
+    pub(super) fn path(self) -> String {
         let object = match self {
             Self::Traffic
             | Self::Letters
@@ -68,7 +68,7 @@ impl Route {
         format!("/v1/namespaces/{{namespace}}/{object}{}", self.name())
     }
 
-    pub(crate) const fn method(self) -> MethodFilter {
+    pub(super) const fn method(self) -> MethodFilter {
         match self {
             Self::Traffic | Self::Letters | Self::LetterPayload | Self::Refusals => {
                 MethodFilter::GET
@@ -89,7 +89,7 @@ impl Route {
         }
     }
 
-    pub(crate) const fn level(self) -> Level {
+    pub(super) const fn level(self) -> Level {
         match self {
             Self::Traffic | Self::Letters | Self::Search | Self::Undelivered | Self::Histories => {
                 Level::Events
@@ -120,14 +120,14 @@ impl Route {
 
 /// The object that a path names within its namespace.
 #[derive(Debug)]
-pub(crate) enum Object {
+pub(super) enum Object {
     Namespace,
     Ingestor(String),
     Letter(LetterName),
 }
 
 /// Returns the namespace and the object in the decoded parameters of a path.
-pub(crate) fn parse_path(path: &HashMap<String, String>) -> Result<(&str, Object), ErrorResponse> {
+pub(super) fn parse_path(path: &HashMap<String, String>) -> Result<(&str, Object), ErrorResponse> {
     let part = |key: &str| path.get(key).map(String::as_str).unwrap_or_default();
     let valid_name = |key: &str| {
         let invalid = || bad_request(format!("the {key} in the path is no valid Kubernetes name"));

@@ -1,11 +1,9 @@
-//! Tests the parts of the page that do no I/O, with events as a gateway provides them.
-
-use std::{ops::ControlFlow, time::Duration};
+//! Tests the newest events that a gateway keeps in memory, and the words for what became of each.
 
 use api::DecisionSpec;
 use base::{
-    Event, IngestorUid, Letter, LetterId, LogId, Millis, Origin, PackedHeaders, PayloadDigest,
-    Position, Record, RecordId, SpecDigest, testing::clock::ManualClock, time::Clock as _,
+    Event, IngestorUid, LogId, Millis, Origin, PackedHeaders, PayloadDigest, Position, Record,
+    RecordId, SpecDigest,
 };
 use bytes::Bytes;
 use decide::pipeline::Compiled;
@@ -13,10 +11,8 @@ use history::{
     recent::{Recent, RecentEvent},
     rows::{Progress, mapping_result},
 };
-use journal::{LetterSummary, OutcomeKind};
+use journal::OutcomeKind;
 use serde_json::{Value, json};
-
-use crate::letters::{BATCH_SIZE, DeadLetterScan, DeadLetters};
 
 const NOON: Millis = Millis(1_797_854_400_000);
 
@@ -134,72 +130,4 @@ fn the_result_says_what_became_of_the_event() {
         mapping_result(Progress::ResultExpired, None, false),
         "Processed"
     );
-}
-
-fn letter(ingestor: &str, position: u64, replayed: bool) -> LetterSummary {
-    LetterSummary {
-        id: LetterId {
-            record: id(position),
-            index: 0,
-        },
-        letter: Letter {
-            index: 0,
-            reason: "Refused".into(),
-            message: format!("refused {position}"),
-        },
-        at: NOON,
-        replayed,
-        ingestor: IngestorUid(ingestor.into()),
-        event_id: "delivery-1".into(),
-        accepted_at: NOON,
-        body_bytes: 2,
-    }
-}
-
-#[test]
-fn keeps_newest_and_quiet_letters() {
-    let mut letters = DeadLetters::default();
-    for position in 0..40 {
-        letters.add(letter("quiet", position, false));
-    }
-    for position in 40..2_000 {
-        letters.add(letter("busy", position, false));
-    }
-    letters.add(letter("quiet", 2_000, true));
-    let positions: Vec<_> = letters
-        .unreplayed()
-        .iter()
-        .map(|one| one.id.record)
-        .collect();
-    let first: Vec<_> = (0..=40).map(id).collect();
-    assert_eq!(positions[..41], first);
-    assert_eq!((positions.len(), positions.last()), (502, Some(&id(1_999))));
-}
-
-#[test]
-fn slow_scan_continues_in_next_request() {
-    let clock = ManualClock::at(NOON);
-    let mut scan = DeadLetterScan::default();
-    let next = |from: u64| -> Vec<_> {
-        let positions = (from..).take(BATCH_SIZE);
-        positions.map(|at| letter("a", at, false)).collect()
-    };
-    let start = clock.instant();
-    assert!(scan.add_batch(next(0), start, start).is_continue());
-    clock.advance(Duration::from_secs(2));
-    let ControlFlow::Break(Some(known)) = scan.add_batch(next(1_000), start, clock.instant())
-    else {
-        panic!("the request reads on, or the page shows nothing");
-    };
-    assert_eq!(known.unreplayed().len(), 2 * BATCH_SIZE);
-
-    let start = clock.instant();
-    assert!(scan.is_due(start) && scan.cursor > Some(letter("a", 1_000, false).id));
-    let ControlFlow::Break(Some(all)) = scan.add_batch(next(2_000)[..1].to_vec(), start, start)
-    else {
-        panic!("the reading doesn't end");
-    };
-    assert_eq!(all.unreplayed().len(), 2 * BATCH_SIZE + 1);
-    assert!(scan.cursor.is_none() && !scan.is_due(start + Duration::from_secs(19)));
-    assert!(scan.is_due(start + Duration::from_secs(20)));
 }
