@@ -321,6 +321,10 @@ picture: ## Take the manual's pictures of the web UI, docs/*.png
 	kubectl=$$(./tools/provide.sh kubectl | cut -d' ' -f2-); PATH="$$(dirname "$$kubectl"):$$PATH" \
 		node tests/page/picture.mjs "$$(./tools/provide.sh page | cut -d' ' -f2)/node_modules" target/debug/zen-fabric docs
 
+bench-paging: ## Measure the browser's CPU for the web UI's 30th page of events, against the first
+	$(CARGO) build --quiet $(PROGRAM)
+	node tests/page/paging.mjs "$$(./tools/provide.sh page | cut -d' ' -f2)/node_modules" target/debug/zen-fabric
+
 lab: $(if $(RELEASE)$(BINARY),,build) ## Start a real cluster with three nodes here; ARGS=try: measure; BINARY=FILE: with that program; RELEASE=target/publish: with what `make release` has made. Linux, root, containerd
 	./tools/provide.sh etcd kube-apiserver kube-controller-manager kube-scheduler kubectl helm kubelet kube-proxy kube-router coredns traefik prometheus seaweedfs
 	$(CARGO) run -p lab -- $(if $(RELEASE),--release $(RELEASE)) $(if $(BINARY),--binary $(BINARY)) $(ARGS)

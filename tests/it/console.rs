@@ -1,6 +1,7 @@
 //! Tests the web UI's server by its routes. `page.rs` tests its scripts in a browser.
 
 mod changes;
+mod events;
 mod findings;
 mod frame;
 pub(crate) mod hosted;

@@ -68,6 +68,12 @@ fn an_admin_port_has_mapping_objects_and_fleet() {
 
 #[test]
 #[ignore = "needs npm and chromium: make test-ignored"]
+fn a_team_finds_its_events_and_reads_what_became_of_them() {
+    run_in_browser("events.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
+}
+
+#[test]
+#[ignore = "needs npm and chromium: make test-ignored"]
 fn a_reply_is_never_a_page_and_the_ui_says_what_the_sender_got() {
     run_in_browser("replies.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }

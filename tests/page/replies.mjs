@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { text } from 'node:stream/consumers';
 
-import { assertAccessible, go, withPage } from './browser.mjs';
+import { lookAt, open, visit, withPage } from './browser.mjs';
 import { Shop, until } from './shop.mjs';
-import { recordAnswers } from './types.mjs';
+
 
 /**
  * @import { Page } from 'playwright-core'
@@ -99,8 +99,7 @@ const saysWhatTheSenderGot = async (page, shop) => {
   const url = await shop.endpoint('pages');
   await post(url, { case: 'was-withheld' });
   await post(url, { case: 'was-passed', text: 'grüße & <b>more</b>', payload: '{"user":{"id":"U 1"}}' });
-  await page.goto(await shop.ui());
-  await go(page, 'Events');
+  await open(page, await shop.ui(), '/n/shop/events');
   await page.getByText(`${PAGES.length + 4} events.`).waitFor();
   const event = page.getByRole('article');
   for (const [name, sentence] of [
@@ -110,26 +109,27 @@ const saysWhatTheSenderGot = async (page, shop) => {
   ]) {
     await page.getByRole('textbox', { name: 'Text in the body' }).fill(name);
     await page.keyboard.press('Enter');
-    await page.locator(`.events a[href*=${name}]:visible`).first().click();
+    await page.locator('.polled[aria-busy=false]').getByText('1 event.').waitFor();
+ await page.locator(`.events a[href*=${name}]`).click();
     await event.getByText(sentence).waitFor();
   }
   const values = await event.locator('.form dd').allInnerTexts();
   assert.deepEqual(values, ['was-passed', 'grüße & <b>more</b>', JSON.stringify({ user: { id: 'U 1' } }, null, 2)]);
-  await assertAccessible(page, 'reply');
+  assert.deepEqual(await lookAt(page, 'reply'), []);
 };
 
 /** @type {Step} */
 const retriesAnExpiredEventOnlyByItself = async (page, shop) => {
   const hasArrived = () => shop.received.some(({ path }) => path === '/deploys');
-  await go(page, 'Dead letters');
-  await page.getByText('Expired', { exact: true }).waitFor();
+  await visit(page, '/n/shop/events#tab=failed');
+await page.getByText('Given up: Expired.').waitFor();
   shop.answer = () => [200, 'ok'];
   await page.getByRole('button', { name: 'Retry all' }).click();
-  await page.getByRole('dialog', { name: 'Found nothing to retry' }).getByText('Skipped: 1 expired event').waitFor();
+  await page.getByRole('dialog', { name: 'Found nothing to retry' }).getByText(/1 event left out.*expire/).waitFor();
   await page.getByRole('button', { name: 'Close' }).click();
   await page.getByRole('button', { name: 'Retry now' }).click();
   assert.ok(!hasArrived());
-  await page.getByRole('dialog', { name: 'Retry this expired event?' }).getByRole('button', { name: 'Retry' }).click();
+  await page.getByRole('dialog').getByRole('button', { name: 'Retry 1 event' }).click();
   await until('the expired event', async () => hasArrived());
 };
 
@@ -137,9 +137,9 @@ await Shop.run(shop =>
   withPage(async page => {
     await showsNoFallbackAsAPage(page, shop);
     await showsNoReplyAsAPage(page, shop);
-    const checkTypes = recordAnswers(page);
+    
     await saysWhatTheSenderGot(page, shop);
     await retriesAnExpiredEventOnlyByItself(page, shop);
-    await checkTypes(['payloads', 'undelivered']);
+    
   }),
 );

@@ -91,6 +91,7 @@ async fn a_viewer_sees_no_text_of_a_response() {
     responses::the_level_payloads_sees_them(&world).await;
     responses::no_object_or_log_has_them(&world, &core).await;
     responses::no_route_has_them(&world).await;
+    responses::only_the_level_payloads_gets_them_from_the_console(&world).await;
     responses::no_command_prints_them(&world).await;
 }
 

@@ -13,6 +13,7 @@
 pub mod answer;
 pub mod caller;
 mod changes;
+mod events;
 mod files;
 mod findings;
 pub mod fleet;

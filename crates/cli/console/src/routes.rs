@@ -22,6 +22,7 @@ pub(crate) fn api() -> Router {
     let views = [
         crate::changes::routes(),
         crate::findings::routes(),
+        crate::events::routes(),
         crate::mapping::routes(),
         crate::me::routes(),
         crate::problems::routes(),

@@ -285,6 +285,59 @@ pub(super) async fn no_route_has_them(world: &World) {
     }
 }
 
+pub(super) async fn only_the_level_payloads_gets_them_from_the_console(world: &World) {
+    let (event, _) = rejected_event(world).await;
+    let search = "/api/namespaces/shop/events/search";
+    let details = format!(
+        "/api/namespaces/shop/events/{}?payload=true",
+        event.replace('/', "%2F")
+    );
+    let mark = super::world::mark("shop");
+    for (user, may_see) in [(VIEWER, false), ("token-payloads", true)] {
+        let ui = world.start_command(user, "ui -n shop -o json");
+        let console = crate::console::Console::of_ui(ui).await;
+        let has = |part: &'static str| {
+            move |answer: &Value| {
+                let text = answer.to_string();
+                let is_hidden = !text.contains(TEXT) && !text.contains("mark-of-");
+                assert!(may_see || is_hidden, "{text}");
+                text.contains(part) && answer["missing"] == json!([])
+            }
+        };
+        for (outcomes, part) in [
+            (json!([]), "ReceiverRejected"),
+            (json!(["waiting"]), r#""lastStatus":500"#),
+            (json!(["failed"]), "ReceiverRejected"),
+        ] {
+            let request = json!({ "filter": { "outcomes": outcomes } });
+            let list = console.until_any(search, Some(&request), has(part)).await;
+            assert_eq!(list.to_string().contains(TEXT), may_see, "{list}");
+        }
+        let shown = console
+            .until_any(&details, None, has("422 Unprocessable Entity"))
+            .await;
+        assert_eq!(shown["whyNoPayloads"].is_null(), may_see);
+        for secret in [TEXT, &mark] {
+            assert_eq!(shown.to_string().contains(secret), may_see, "{shown}");
+        }
+
+        // Else a search would tell a payload, letter by letter.
+        let by_text = json!({ "filter": { "contains": mark } });
+        let found = console.until(search, Some(&by_text), |_| true).await;
+        assert_eq!(found["rows"] != json!([]), may_see, "{found}");
+        let by_expression = json!({ "filter": { "where": "true" } });
+        let expected = if may_see {
+            "eventId"
+        } else {
+            "ingestors/payloads"
+        };
+        let is_expected = |it: &Value| it.to_string().contains(expected);
+        console
+            .until_any(search, Some(&by_expression), is_expected)
+            .await;
+    }
+}
+
 pub(super) async fn no_command_prints_them(world: &World) {
     let reference = read("docs/reference/commands.md");
     let names = reference.lines().filter_map(|it| it.strip_prefix("## "));

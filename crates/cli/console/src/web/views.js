@@ -6,6 +6,7 @@ import { Fleet } from './fleet.js';
 import { Overview } from './overview.js';
 
 // import: events
+import { Events } from './events.js';
 
 // import: findings
 import { Observations } from './observations.js';
@@ -29,7 +30,7 @@ export const VIEWS = [
   { name: 'fleet', title: 'Fleet', icon: 'fleet', isGlobal: true, component: Fleet },
   { name: 'overview', title: 'Overview', icon: 'chart', component: Overview },
   //
-  { name: 'events', title: 'Events', icon: 'list' },
+  { name: 'events', title: 'Events', icon: 'list', component: Events },
   //
   { name: 'observations', title: 'Observations', icon: 'eye', component: Observations },
   { name: 'remediations', title: 'Remediations', icon: 'shield', component: Remediations },

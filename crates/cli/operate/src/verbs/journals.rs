@@ -106,7 +106,9 @@ impl Finder {
         };
         let clients: Vec<_> = self.journals.clients.iter().enumerate().collect();
         // An erasure asks in the order in which events move, so that it misses none in between.
-        let turns = Vec::from_iter(clients.chunk_by(|(_, client), _| !client.lists_erasable));
+        let turns: Vec<_> = clients
+            .chunk_by(|(_, client), _| !client.lists_erasable)
+            .collect();
         for clients in turns {
             for outcome in outcomes {
                 let request = self.list_request(query, *outcome);
