@@ -50,7 +50,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture bench-paging lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

@@ -7,7 +7,6 @@ import assert from 'node:assert/strict';
 import { go, lookAt, open, visit, withPage } from './browser.mjs';
 import { Shop, stripeEvent, until } from './shop.mjs';
 
-
 /**
  * @import { Page } from 'playwright-core'
  * @typedef {(page: Page, shop: Shop) => Promise<void>} Step
@@ -201,7 +200,9 @@ const turnsPagesOfWaitingEvents = async (page, shop) => {
   await page.getByRole('link', { name: 'order_1', exact: true }).click();
   await page.reload();
   await panelOf(page).getByText('the database is read-only').first().waitFor();
-  await panelOf(page).getByText(/Next attempt at/).waitFor();
+  await panelOf(page)
+    .getByText(/Next attempt at/)
+    .waitFor();
   const row = await page.getByRole('row', { name: /order_1\b/ }).boundingBox();
   assert.ok(row && row.height < 200, `beside an open event, a row is ${row?.height} px high`);
   assert.deepEqual(await lookAt(page, 'waiting'), []);
@@ -245,6 +246,5 @@ await Shop.run(shop =>
       stopsALongSearch,
     ];
     for (const step of steps) await step(page, shop);
-    
   }),
 );

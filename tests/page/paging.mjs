@@ -59,7 +59,8 @@ const costOfTurn = async (page, session, title) => {
   await page.evaluate(turn, title);
   const cost = (await read()) - before;
   const rows = await page.evaluate(() => document.querySelectorAll('.events tbody tr').length);
-  if (rows !== 100) throw new Error(`a page has ${rows} rows, since its search has paused: measure on a quieter machine`);
+  if (rows !== 100)
+    throw new Error(`a page has ${rows} rows, since its search has paused: measure on a quieter machine`);
   return cost;
 };
 

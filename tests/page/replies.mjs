@@ -8,7 +8,6 @@ import { text } from 'node:stream/consumers';
 import { lookAt, open, visit, withPage } from './browser.mjs';
 import { Shop, until } from './shop.mjs';
 
-
 /**
  * @import { Page } from 'playwright-core'
  * @typedef {(page: Page, shop: Shop) => Promise<void>} Step
@@ -110,7 +109,7 @@ const saysWhatTheSenderGot = async (page, shop) => {
     await page.getByRole('textbox', { name: 'Text in the body' }).fill(name);
     await page.keyboard.press('Enter');
     await page.locator('.polled[aria-busy=false]').getByText('1 event.').waitFor();
- await page.locator(`.events a[href*=${name}]`).click();
+    await page.locator(`.events a[href*=${name}]`).click();
     await event.getByText(sentence).waitFor();
   }
   const values = await event.locator('.form dd').allInnerTexts();
@@ -122,10 +121,13 @@ const saysWhatTheSenderGot = async (page, shop) => {
 const retriesAnExpiredEventOnlyByItself = async (page, shop) => {
   const hasArrived = () => shop.received.some(({ path }) => path === '/deploys');
   await visit(page, '/n/shop/events#tab=failed');
-await page.getByText('Given up: Expired.').waitFor();
+  await page.getByText('Given up: Expired.').waitFor();
   shop.answer = () => [200, 'ok'];
   await page.getByRole('button', { name: 'Retry all' }).click();
-  await page.getByRole('dialog', { name: 'Found nothing to retry' }).getByText(/1 event left out.*expire/).waitFor();
+  await page
+    .getByRole('dialog', { name: 'Found nothing to retry' })
+    .getByText(/1 event left out.*expire/)
+    .waitFor();
   await page.getByRole('button', { name: 'Close' }).click();
   await page.getByRole('button', { name: 'Retry now' }).click();
   assert.ok(!hasArrived());
@@ -137,9 +139,8 @@ await Shop.run(shop =>
   withPage(async page => {
     await showsNoFallbackAsAPage(page, shop);
     await showsNoReplyAsAPage(page, shop);
-    
+
     await saysWhatTheSenderGot(page, shop);
     await retriesAnExpiredEventOnlyByItself(page, shop);
-    
   }),
 );

@@ -9,6 +9,7 @@ import { Component, createRef, h } from './ui.js';
  * @import { Parameters } from './address.js'
  * @import { Choices, EventFilter } from './event-answers.js'
  * @typedef {{ parameters: Parameters, choices: Choices | undefined, types: string[] }} FormProps
+ * @typedef {{ typed: Parameters }} FormState `typed` has the field that differs from the address.
  */
 
 const FIELDS = ['ingestor', 'destination', 'type', 'id', 'text', 'where', 'time', 'since', 'until', 'outcome'];
@@ -57,10 +58,10 @@ const orAny = (any, names = []) => [['', any], ...names.map(name => /** @type {[
 
 /**
  * Searches whenever a field is changed and left, so that the list, and what "all" means, are those of the form.
- * @extends {Component<FormProps, { typed: Parameters }>}
+ * @extends {Component<FormProps, FormState>}
  */
 export class EventFilters extends Component {
-  /** `typed` has the fields that differ from the address. @type {{ typed: Parameters }} */
+  /** @type {FormState} */
   state = { typed: {} };
   /** @type {import('./vendor/preact.js').RefObject<HTMLInputElement | null>} */
   #text = createRef();
@@ -99,7 +100,7 @@ export class EventFilters extends Component {
   /**
    * @param {string} name
    * @param {string} label
-   * @param {import('./vendor/preact.js').JSX.InputHTMLAttributes<HTMLInputElement>} attributes
+   * @param {object} attributes
    */
   #input(name, label, attributes) {
     const onInput = (/** @type {Event} */ { target }) =>

@@ -16,6 +16,7 @@ import { Component, Fragment, h } from './ui.js';
  * @import { Acceptance, Attempt, DeliveryDetails, EventDetails, Payload } from './event-answers.js'
  * @import { Children } from './ui.js'
  * @typedef {{ namespace: string, id: string, parameters: Parameters }} EventProps
+ * @typedef {{ title?: string }} EventState
  */
 
 /** @param {string | null} text */
@@ -138,7 +139,7 @@ const AcceptanceView = ({ namespace, row, searched }) => {
   );
 };
 
-/** @extends {Component<EventProps, { title?: string }>} */
+/** @extends {Component<EventProps, EventState>} */
 export class EventPanel extends Component {
   /** The payloads that have come, by their rows' keys. Each is read once. @type {Map<string, Payload | null>} */
   #payloads = new Map();
@@ -161,7 +162,10 @@ export class EventPanel extends Component {
       return event;
     };
     const event = await ask(payloads.size === 0);
-    return { ...event, acceptances: event.acceptances.map(row => ({ ...row, payload: payloads.get(row.key) ?? null })) };
+    return {
+      ...event,
+      acceptances: event.acceptances.map(row => ({ ...row, payload: payloads.get(row.key) ?? null })),
+    };
   };
 
   /** @param {EventDetails} event */

@@ -85,6 +85,16 @@ const formFields = ({ body = '', headers }) => {
   return fields.length <= MAX_FIELDS ? fields : [];
 };
 
+/**
+ * @param {[string, string][]} named
+ * @param {(value: string) => Children} draw
+ */
+const drawPairs = (named, draw) => {
+  /** @type {[string, Children][]} */
+  const pairs = named.map(([name, value]) => [name, draw(value)]);
+  return h(Facts, { pairs });
+};
+
 /** @param {{ title: string, size?: string, isOpen?: boolean, class?: string, children?: Children }} props */
 const Part = ({ title, size, isOpen, class: style, children }) =>
   h(
@@ -109,11 +119,11 @@ export class PayloadView extends Component {
     const { body, bodyBase64, headers, query } = payload;
     const text = body ?? bodyBase64 ?? '';
     const fields = formFields(payload);
-    const form = h(Facts, { pairs: fields.map(([name, value]) => [name, drawText(value, searched)]) });
+    const form = drawPairs(fields, value => drawText(value, searched));
     const remarks = [bodyBase64 && 'in base64', text.length > MAX_SHOWN && 'of which this is the beginning'];
     const size = [count(bytes, 'byte'), ...remarks].filter(Boolean).join(', ');
     const box = h('div', { class: 'code' }, drawText(text, searched), h(Copy, { text, what: 'the body' }));
-    const headerList = h(Facts, { pairs: headers.map(([name, value]) => [name, h('code', null, value)]) });
+    const headerList = drawPairs(headers, value => h('code', null, value));
     const isForm = fields.length > 0;
     return h(
       'section',
