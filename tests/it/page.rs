@@ -56,14 +56,14 @@ fn the_first_steps_lead_to_problems_and_the_fleet() {
 
 #[test]
 #[ignore = "needs npm and chromium: make test-ignored"]
-fn a_team_finds_and_resends_its_events() {
-    run_in_browser("team.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
+fn a_page_keeps_its_target_and_its_focus_and_says_when_it_is_stale() {
+    run_in_browser("frame.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }
 
 #[test]
-#[ignore = "needs npm and chromium: make test-ignored"]
-fn an_admin_port_has_mapping_objects_and_fleet() {
-    run_in_browser("admin.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
+#[ignore = "needs npm and chromium: make test-long"]
+fn every_view_fits_a_phone_a_laptop_and_a_large_screen() {
+    run_with_kubectl("views.mjs");
 }
 
 #[test]

@@ -9,39 +9,53 @@ import { fileURLToPath } from 'node:url';
 
 import { modules } from './browser.mjs';
 
-const TYPES = fileURLToPath(new URL('../../crates/cli/page/src/web/types.js', import.meta.url));
+const WEB = fileURLToPath(new URL('../../crates/cli/console/src/web/', import.meta.url));
 
 /**
- * Records the JSON that a page gets. The returned function fails unless each answer has exactly the fields of its type,
- * and all these routes were seen.
- * @param {import('playwright-core').Page} page
+ * Fails unless each text is JSON with exactly the fields of its type, and those that every answer has.
+ * @param {Map<string, string>} answers The type of each text, such as `me.js#Me`
  */
-export const recordAnswers = page => {
-  /** The type and the text of each answer. @type {Map<string, string>} */
+const assertTypes = async answers => {
+  const imported = (/** @type {string} */ type) => {
+    const [file = '', name] = type.split('#');
+    return `import(${JSON.stringify(join(WEB, file))}).${name}`;
+  };
+  // The compiler refuses a literal that lacks a field of its type, or has another.
+  const literals = [...answers].map(
+    ([text, type], index) =>
+      `export const answer${index}: ${imported('frame.js#Answer')}<${imported(type)}> = ${text};`,
+  );
+  const folder = await mkdtemp(join(tmpdir(), 'zen-types-'));
+  await writeFile(join(folder, 'answers.ts'), literals.join('\n'));
+  const options = ['--strict', '--noEmit', '--allowJs', '--module', 'preserve'];
+  const tsc = [join(modules, 'typescript/bin/tsc'), ...options, 'answers.ts'];
+  const { status, stdout } = spawnSync(process.execPath, tsc, { cwd: folder, encoding: 'utf8' });
+  await rm(folder, { recursive: true });
+  assert.equal(status, 0, stdout);
+};
+
+/**
+ * Records the JSON that a page gets. The returned function fails unless each of these routes has answered, and each
+ * answer has its type.
+ * @param {import('playwright-core').Page} page
+ * @param {Record<string, string>} types For a pattern of the path's end, the type, such as `{ '/me': 'me.js#Me' }`
+ */
+export const recordAnswers = (page, types) => {
+  /** @type {Map<string, string>} */
   const answers = new Map();
+  const unseen = new Set(Object.keys(types));
   page.on('response', async response => {
     const path = new URL(response.url()).pathname;
-    if (!response.ok() || !response.headers()['content-type']?.includes('json')) return;
-    const type = path.includes('/v1/') ? `GatewayRoutes['${path.split('/').at(-1)}']` : `LocalRoutes['${path}']`;
+    const [pattern, type] = Object.entries(types).find(([end]) => new RegExp(`^/api.*${end}$`).test(path)) ?? [];
+    if (!response.ok() || !pattern || !type) return;
     // The page may be gone before the body is read.
     const text = await response.text().catch(() => null);
-    if (text) answers.set(text, type);
+    if (!text) return;
+    answers.set(text, type);
+    unseen.delete(pattern);
   });
-  return async (/** @type {string[]} */ routes) => {
-    const seen = [...new Set(answers.values())].join();
-    assert.deepEqual(
-      routes.filter(route => !seen.includes(`'${route}'`)),
-      [],
-      'routes that the scenario has missed',
-    );
-    const folder = await mkdtemp(join(tmpdir(), 'zen-types-'));
-    // The compiler refuses a literal that lacks a field of its type, or has another.
-    const literals = [...answers].map(([text, type], index) => `export const answer${index}: ${type} = ${text};`);
-    const head = `import type { GatewayRoutes, LocalRoutes } from ${JSON.stringify(TYPES)};`;
-    await writeFile(join(folder, 'answers.ts'), [head, ...literals].join('\n'));
-    const tsc = [join(modules, 'typescript/bin/tsc'), '--strict', '--noEmit', '--module', 'preserve', 'answers.ts'];
-    const { status, stdout } = spawnSync(process.execPath, tsc, { cwd: folder, encoding: 'utf8' });
-    await rm(folder, { recursive: true });
-    assert.equal(status, 0, stdout);
+  return async () => {
+    assert.deepEqual([...unseen], [], 'routes that the scenario has missed');
+    await assertTypes(answers);
   };
 };

@@ -33,7 +33,7 @@ const Shut = ({ failure, isHosted }) => {
 
 /** @param {{ view: ViewEntry | undefined, me: Me }} props */
 const Content = ({ view, me }) => {
-  if (!view?.component) {
+  if (!view) {
     const action = h('a', { class: 'button', href: '/' }, 'Go to the first page');
     return h(View, { title: 'Not found' }, h(Notice, { tone: 'grey', title: 'No view has this address', action }));
   }
