@@ -13,7 +13,7 @@ const WEB = fileURLToPath(new URL('../../crates/cli/console/src/web/', import.me
 
 /**
  * Fails unless each text is JSON with exactly the fields of its type, and those that every answer has.
- * @param {Map<string, string>} answers The type of each text, such as `me.js#Me`
+ * @param {Map<string, string>} answers The type of each text, such as `frame.js#Me`
  */
 const assertTypes = async answers => {
   const imported = (/** @type {string} */ type) => {
@@ -38,7 +38,7 @@ const assertTypes = async answers => {
  * Records the JSON that a page gets. The returned function fails unless each of these routes has answered, and each
  * answer has its type.
  * @param {import('playwright-core').Page} page
- * @param {Record<string, string>} types For a pattern of the path's end, the type, such as `{ '/me': 'me.js#Me' }`
+ * @param {Record<string, string>} types For a pattern of the path's end, the type, such as `{ '/me': 'frame.js#Me' }`
  */
 export const recordAnswers = (page, types) => {
   /** @type {Map<string, string>} */

@@ -20,7 +20,7 @@ const EVENT = 'evt_3PqR7sT2uVwXyZ0aBcDeFgHiJkLmNoPqRsTuVwXyZ_1';
 const POD = 'payments-reconciliation-worker-for-the-european-union-blue-7d9f8c6b5d-x2k4q';
 
 const TYPES = {
-  '/me': 'me.js#Me',
+  '/me': 'frame.js#Me',
   '/problems': 'problem-answers.js#FirstPageAnswer',
   '/fleet': 'problem-answers.js#FleetAnswer',
   '/overview': 'problem-answers.js#OverviewAnswer',
@@ -41,7 +41,7 @@ const TYPES = {
  */
 const VISITS = [
   ['problems', '/', FAILING],
-  ['fleet', '/fleet/status', 'gateway-0'],
+  ['fleet', '/fleet/status', 'The leader is alive'],
   ['overview', '/n/shop', 'Failing'],
   ['destination', `/n/shop/destinations/${FAILING}`, 'Failing'],
   ['events', '/n/shop/events', TYPE],

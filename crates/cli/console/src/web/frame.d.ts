@@ -1,9 +1,6 @@
 // The types that all views share.
 
 import type { Place } from './address.js';
-import type { Me } from './me.js';
-
-export type { Me };
 
 /** A source whose part of an answer is lacking. */
 export interface Missing {
@@ -27,6 +24,25 @@ export type Answer<T> = T & Envelope;
 export interface Action {
   verb: string;
   unavailable?: string | null;
+}
+
+/** The answer of `/api/me`. */
+export interface Me {
+  name: string;
+  kind: 'kubeconfig' | 'hosted' | 'dev' | 'gateway';
+  /** The gateway whose own page this is. */
+  gateway: string | null;
+  /** Says that events and counts aren't those of all gateways. */
+  scope: string | null;
+  cluster: string | null;
+  namespaces: string[];
+  commandPrefix: string;
+  kubectlPrefix: string;
+  /** This and the next two come with `?namespace=`. */
+  level?: 'events' | 'payloads' | 'resend' | null;
+  gateways?: { name: string; problem: string | null }[];
+  /** Why the caller lacks a view, by its name. */
+  unavailable?: Record<string, string>;
 }
 
 /** What the frame gives to each view. */

@@ -19,11 +19,10 @@ const Fact = ({ icon, tone, title, text }) => h('li', { title }, h(Icon, { name:
 /** @param {SessionProps} props */
 const Gateways = ({ me: { gateway, gateways = [], missing }, isStale }) => {
   if (isStale) return h(Fact, { icon: 'unknown', title: 'Gateways', text: 'Gateways unknown' });
-  const noun = gateways[0]?.noun;
-  if (!noun) return null;
+  if (gateways.length === 0) return null;
   const problems = gateways.flatMap(({ name, problem }) => (problem ? [`${name}: ${problem}`] : []));
-  const answering = `${gateways.length - problems.length} of ${count(gateways.length, noun)}`;
-  const text = gateway ? `Only ${gateway}${noun === 'journal' ? `: ${answering}` : ''}` : answering;
+  const answering = `${gateways.length - problems.length} of ${count(gateways.length, 'gateway')}`;
+  const text = gateway ? `Only ${gateway}` : answering;
   if (problems.length) return h(Fact, { icon: 'alert', tone: 'amber', title: problems.join('\n'), text });
   const isWhole = !gateway && missing.length === 0;
   return h(Fact, { icon: isWhole ? 'ok' : 'info', tone: isWhole ? 'green' : 'grey', title: 'Gateways', text });
