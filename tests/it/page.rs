@@ -79,6 +79,18 @@ fn a_reply_is_never_a_page_and_the_ui_says_what_the_sender_got() {
 }
 
 #[test]
+#[ignore = "needs npm and chromium: make test-long"]
+fn the_buttons_change_what_they_say_and_only_once() {
+    run_in_browser("changes.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
+}
+
+#[test]
+#[ignore = "needs npm and chromium: make test-long"]
+fn a_mapping_is_edited_and_tried() {
+    run_in_browser("mapping.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
+}
+
+#[test]
 #[ignore = "needs bolt: make test-ignored"]
 fn a_bolt_app_answers_through_the_gateway_as_it_does_directly() {
     run_with("bolt", "bolt.mjs", env!("CARGO_BIN_EXE_zen-fabric"));

@@ -22,6 +22,31 @@ const APPLY = '**/changes/apply';
 const button = (page, name) => page.getByRole('button', { name, exact: true }).first();
 
 /**
+ * Both clicks come at once, however busy the machine is.
+ * @param {import('playwright-core').Locator} target
+ */
+const clickTwice = target =>
+  target.evaluate((/** @type {HTMLElement} */ element) => [1, 2].forEach(() => element.click()));
+
+/**
+ * An announcement leaves after some seconds, so the page keeps a record of them.
+ * @param {Page} page
+ */
+const recordAnnouncements = page =>
+  page.evaluate(() => {
+    const region = /** @type {HTMLElement} */ (document.getElementById('announcements'));
+    const record = () => (region.dataset.record += `\n${region.textContent}`);
+    new MutationObserver(record).observe(region, { childList: true, characterData: true, subtree: true });
+  });
+
+/**
+ * @param {Page} page
+ * @param {RegExp} text
+ */
+const announced = (page, text) =>
+  until(String(text), async () => text.test((await page.locator('#announcements').getAttribute('data-record')) ?? ''));
+
+/**
  * Presses a button, and returns the dialog with its question. A plan refuses to choose from a history that lags, as on
  * a busy machine, so it may take several tries.
  * @param {Page} page
@@ -62,6 +87,7 @@ const breakADeploy = async (page, shop) => {
     await shop.sendStripe('returns', stripeEvent(id, 'charge.refunded', { customer }));
   }
   await open(page, shop.sample.link, '/n/shop/events#tab=failed');
+  await recordAnnouncements(page);
   for (const id of Object.keys(customers)) await button(page, `Retry now ${id} to ${REFUNDS}`).waitFor();
 };
 
@@ -70,10 +96,11 @@ const showsARetryThatFailsAgain = async (page, shop) => {
   const [before, retry] = [shop.answer, `Retry now return_3 to ${REFUNDS}`];
   let attempts = 0;
   shop.answer = (path, body) => (body.includes('return_3') ? [422, `rejection ${++attempts}`] : before(path, body));
-  await button(page, retry).dblclick();
-  await page.getByText(/^return_3 queued for .*is a dead letter again/).waitFor();
+  await clickTwice(button(page, retry));
+  await announced(page, /return_3 queued for .*return to the list/);
   await page.getByText('rejection 1').waitFor();
   await button(page, retry).waitFor();
+  assert.equal(attempts, 1);
 };
 
 /** @type {Step} */
@@ -82,14 +109,13 @@ const cancelsADeadLetter = async page => {
   const dialog = await ask(page, name, 'Cancel return_3?');
   await dialog.getByText('Each counts as seen and not needed').waitFor();
   await dialog.getByRole('button', { name: 'Cancel 1 dead letter' }).click();
-  await page.getByText(/^return_3 cancelled for /).waitFor();
+  await announced(page, /return_3 cancelled for /);
   await button(page, name).waitFor({ state: 'detached' });
 };
 
 /** @type {Step} */
 const retriesOnlyWhatTheFilterFinds = async (page, shop) => {
   await visit(page, '/n/shop/events#text=cus_42');
-  await button(page, 'Retry now order_1 to stock').waitFor();
   const all = await ask(page, 'Retry all…', 'Retry 4 events?');
   await all.getByText(/stock.*: 1 waiting/).waitFor();
   await assertAccessible(page, 'retry-all');
@@ -99,6 +125,7 @@ const retriesOnlyWhatTheFilterFinds = async (page, shop) => {
   await visit(page, '/n/shop/events#tab=failed&id=return_1');
   const one = await ask(page, 'Retry all…', 'Retry 1 event?');
   await one.getByRole('button', { name: 'Retry 1 event' }).click();
+  await announced(page, /1 event queued for refunds/);
   assert.deepEqual(
     (await arrivedAt(shop, REFUNDS, 1)).map(it => it.event),
     ['return_1'],
@@ -111,7 +138,7 @@ const cancelsAllDeadLetters = async (page, shop) => {
   const dialog = await ask(page, 'Cancel all…', 'Cancel 2 dead letters?');
   await dialog.getByText(/1 event left out: already cancelled/).waitFor();
   await dialog.getByRole('button', { name: 'Cancel 2 dead letters' }).click();
-  await page.getByText(/^2 dead letters cancelled for /).waitFor();
+  await announced(page, /2 dead letters cancelled for /);
   assert.equal((await arrivedAt(shop, REFUNDS, 1)).length, 1);
 };
 
@@ -122,6 +149,7 @@ const retriesAWaitingEvent = async (page, shop) => {
   await button(page, 'Back').click();
   assert.equal(await button(page, 'Resend order_1 to stock').count(), 0);
   await button(page, 'Retry now order_1 to stock').click();
+  await announced(page, /order_1 queued for stock/);
   await arrivedAt(shop, 'stock', 1);
 };
 
@@ -129,7 +157,7 @@ const retriesAWaitingEvent = async (page, shop) => {
 const resendsOnceAlthoughTheAnswerIsLost = async (page, shop) => {
   const resend = async () => {
     const dialog = await ask(page, 'Resend order_1 to stock', 'Resend order_1?');
-    await dialog.getByRole('button', { name: 'Resend 1 event' }).dblclick();
+    await clickTwice(dialog.getByRole('button', { name: 'Resend 1 event' }));
   };
   /** @type {string[]} */
   const runs = [];
@@ -147,7 +175,7 @@ const resendsOnceAlthoughTheAnswerIsLost = async (page, shop) => {
 
   await page.unroute(isOfRun);
   await resend();
-  await page.getByText(/^order_1 queued for stock/).waitFor();
+  await announced(page, /order_1 queued for stock.*Its attempts/);
   assert.deepEqual(runs, [runs[0], runs[0]]);
   const arrived = await arrivedAt(shop, 'stock', 2);
   assert.deepEqual([arrived.length, new Set(arrived.map(it => it.webhookId)).size], [2, 2]);

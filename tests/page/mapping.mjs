@@ -100,8 +100,8 @@ const retriesOnceTheEditIsApplied = async (page, shop) => {
   assert.deepEqual(await lookAt(page, 'mapping-retry'), []);
   await retry.click();
   await page.getByRole('dialog', { name: 'Retry 2 events?' }).getByRole('button', { name: 'Retry 2 events' }).click();
-  await page.getByText(/^2 events queued for observations/).waitFor();
-  await retry.waitFor({ state: 'detached' });
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  await page.getByRole('button', { name: /dead letter/ }).waitFor({ state: 'detached' });
 };
 
 await Shop.run(shop =>

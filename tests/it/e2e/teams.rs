@@ -65,6 +65,7 @@ async fn the_console_changes_events_at_all_gateways() {
     }
     let mut world = World::start().await;
     console_verbs::each_needs_its_right(&world).await;
+    console_verbs::a_gateways_link_neither_cancels_nor_suspends(&world).await;
     console_verbs::do_what_the_commands_do(&world).await;
     console_verbs::name_a_silent_gateway(&mut world).await;
 }

@@ -132,7 +132,7 @@ async fn attempt(
         );
         return Err(ApiError::new(StatusCode::FORBIDDEN, why));
     }
-    let own_turn = own_turn(&caller).await?;
+    let own_turn = own_turn(&caller.state::<Turn>()).await?;
     let ingestor = read_ingestor(&namespace, &name).await?;
     let applied = DecisionSpec::of(&ingestor, "");
     if !applied.makes_observations() {
@@ -151,7 +151,7 @@ async fn attempt(
         letters,
         chosen,
     } = found;
-    let samples = Vec::from_iter(events.into_iter().filter_map(|it| sample_of(&it)));
+    let samples: Vec<_> = events.into_iter().filter_map(|it| sample_of(&it)).collect();
     let in_force = trial::mapping_text(&applied);
     let text = attempt.text.unwrap_or_else(|| in_force.clone());
     let turn = Arc::clone(&caller.shared::<Turn>().0).lock_owned().await;
@@ -180,8 +180,8 @@ async fn attempt(
     Ok(with_notes(Answer::new(&caller, tried), finder.take_notes()))
 }
 
-async fn own_turn(caller: &Caller) -> Result<OwnedMutexGuard<()>, ApiError> {
-    let turn = Arc::clone(&caller.state::<Turn>().0).lock_owned();
+async fn own_turn(turn: &Turn) -> Result<OwnedMutexGuard<()>, ApiError> {
+    let turn = Arc::clone(&turn.0).lock_owned();
     let waited = tokio::time::timeout(WAIT_FOR_OWN_TURN, turn).await;
     waited.map_err(|_elapsed| {
         let why = "your previous trial of a mapping is still running: try again in a moment";
@@ -250,4 +250,18 @@ async fn offer_retry(
         filter,
         action,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_caller_has_one_trial_at_a_time() {
+        let turn = Turn::default();
+        let first = own_turn(&turn).await.unwrap();
+        assert_eq!(own_turn(&turn).await.unwrap_err().status, 429);
+        drop(first);
+        assert!(own_turn(&turn).await.is_ok());
+    }
 }

@@ -54,6 +54,20 @@ pub(super) async fn each_needs_its_right(world: &World) {
     }
 }
 
+pub(super) async fn a_gateways_link_neither_cancels_nor_suspends(world: &World) {
+    let console = world.console_of_gateway(0);
+    let cancel = json!({ "verb": "cancelFailed", "filter": {} });
+    until_refused(&console, "changes/plan", cancel, "doesn't cancel").await;
+    let (route, suspend) = ("destinations/billing/enabled", json!({ "enabled": false }));
+    until_refused(&console, route, suspend, "doesn't change Destinations").await;
+    assert_eq!(
+        console
+            .plan("shop", "retry", json!({ "outcomes": ["failed"] }))
+            .await["count"],
+        1
+    );
+}
+
 /// Has the command count the events, and the route change them.
 async fn compare(world: &World, console: &Console, line: &str, verb: &str, filter: Value) -> Value {
     let line = format!("{line} -n shop --dry-run -o json");

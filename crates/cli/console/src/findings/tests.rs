@@ -178,6 +178,7 @@ impl World {
             pasted: Pasted {
                 zen_fabric: "/bin/zf --context=eu".to_owned(),
                 kubectl: "kubectl --context=eu".to_owned(),
+                ..Pasted::default()
             },
         };
         Person(Arc::new(Caller::new(identity, &self.shared)))

@@ -19,6 +19,8 @@ const POLL_AFTER = 1000;
 /** Longest wait for a count, in milliseconds. A filter may have to read a long history. */
 const COUNTING_TIMEOUT = 120_000;
 
+const REPEATS = 'The answer to your last try was lost. This completes that try, with the same webhook-id.';
+
 const CANCEL = { name: 'Cancel', done: 'cancelled', style: 'danger' };
 
 /** @type {Record<string, { name: string, done: string, style: string, noun: string, next: string }>} */
@@ -28,14 +30,14 @@ const VERBS = {
     done: 'queued',
     style: 'primary',
     noun: 'event',
-    next: 'What fails again waits, or is a dead letter again.',
+    next: 'Any that fail again return to the list.',
   },
   resend: { name: 'Resend', done: 'queued', style: 'primary', noun: 'event', next: 'Its attempts show the result.' },
   cancel: { ...CANCEL, noun: 'waiting event', next: '' },
   cancelFailed: { ...CANCEL, noun: 'dead letter', next: '' },
 };
 
-/** The runs whose result is unknown, by their wish. The same wish takes its run again, and so its webhook-ids. */
+/** The runs whose result is unknown, by their wish. The same resend takes its run again, and so its webhook-ids. */
 const unsettled = /** @type {Map<string, string>} */ (new Map());
 
 const pause = () => new Promise(resolve => setTimeout(resolve, POLL_AFTER));
@@ -125,7 +127,8 @@ class Flow {
     } catch (error) {
       return this.#show({ title: 'Nothing was changed' }, problem(describe(error)));
     }
-    plan.run = unsettled.get(this.#key) ?? plan.run;
+    const earlier = verb === 'resend' && unsettled.get(this.#key);
+    if (earlier) plan = { ...plan, run: earlier, consequence: REPEATS };
     const { name, style } = this.#words;
     if (!plan.count) {
       void refresh();
@@ -142,7 +145,7 @@ class Flow {
   async #apply(plan) {
     const { namespace, verb, filter } = this.#wish;
     const { count, since, until, run } = plan;
-    const isRepeated = unsettled.has(this.#key);
+    const isRepeated = unsettled.get(this.#key) === run;
     const own = ++this.#tries;
     unsettled.set(this.#key, run);
     try {
@@ -198,7 +201,8 @@ class Flow {
   /** @param {string} why */
   #refused(why) {
     const action = h(Button, { key: 'count', class: 'primary', onClick: () => this.plan() }, 'Count again');
-    this.#tell({ title: 'Nothing was changed', action }, problem(why));
+    const title = this.#tries > 1 ? 'This try has changed nothing' : 'Nothing was changed';
+    this.#tell({ title, action }, problem(why));
   }
 
   /**
@@ -230,8 +234,7 @@ class Flow {
     }
     unsettled.delete(this.#key);
     const isWhole = run.isComplete && run.events === plan.count;
-    // What the plan has said is old news, if the user has seen it.
-    const news = run.notes.filter(text => !(this.#isOpen && plan.notes.includes(text)));
+    const news = run.notes.filter(text => !plan.notes.includes(text));
     if (!isWhole) return this.#tell({ title }, run.problem && problem(run.problem), remarks(run));
     if (news.length && !this.#isDismissed) return this.#show({ title }, remarks({ ...run, notes: news }));
     this.#dismiss();

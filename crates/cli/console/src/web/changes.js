@@ -56,6 +56,6 @@ export const ChangeAll = ({ namespace, filter, actions, onChanged }) =>
     actions.map(({ verb, unavailable }) => {
       const { icon, all } = BUTTONS[verb];
       const onClick = () => startChange({ namespace, verb, filter }, onChanged);
-      return h(Button, { key: verb, unavailable, onClick }, h(Icon, { name: icon }), all);
+      return h(Button, { key: verb, class: 'change-all', unavailable, onClick }, h(Icon, { name: icon }), all);
     }),
   );

@@ -147,8 +147,10 @@ fn is_confirmed(
     }
     let summary = change.summary(finder);
     let states = change.plan.states().into_iter();
-    let states = Vec::from_iter(states.map(|(state, count)| format!("{count} {state}")));
-    let names = Vec::from_iter(summary.destinations.into_iter().map(|it| it.name));
+    let states: Vec<_> = states
+        .map(|(state, count)| format!("{count} {state}"))
+        .collect();
+    let names: Vec<_> = summary.destinations.into_iter().map(|it| it.name).collect();
     let text = format!(
         "This {} {} {} ({}) for {} in the namespace {}. {}",
         if args.dry_run { "would" } else { "will" },

@@ -1,6 +1,9 @@
 //! Says what a change is about to do, and what it has done.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -65,9 +68,7 @@ impl Change {
             };
             (finder.with_host(name), states)
         };
-        let mut receivers = Vec::from_iter(plan.batches.keys().map(|it| self.receiver_of(it)));
-        receivers.sort_unstable();
-        receivers.dedup();
+        let receivers: BTreeSet<_> = plan.batches.keys().map(|it| self.receiver_of(it)).collect();
         let targets: BTreeMap<_, _> = receivers.into_iter().map(target).collect();
         let is_set_aside = plan.has_expired || plan.states().contains_key(CANCELLED);
         let is_plain_retry = request.verb == Verb::Retry && request.names_events() && !is_set_aside;
