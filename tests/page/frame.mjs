@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 
 import { plain } from '../../crates/cli/console/src/web/text.js';
-import { go, visit, withPage } from './browser.mjs';
+import { go, open, visit, withPage } from './browser.mjs';
 import { Shop, stripeEvent, until } from './shop.mjs';
 
 /**
@@ -84,23 +84,45 @@ const sharesTheTokenOnlyWithItsOwnTabs = async (page, shop) => {
   const site = await page.context().newPage();
   await site.goto(`http://${shop.host}/site`);
   const opened = page.context().waitForEvent('page');
-  const handle = await site.evaluateHandle(url => ({ tab: open(url) }), page.url());
+  const handle = await site.evaluateHandle(url => ({ tab: window.open(url) }), page.url());
   const third = await opened;
   await third.getByText('This tab has no token').waitFor();
   await until('the end of the site’s hold on the tab', () => handle.evaluate(({ tab }) => tab?.closed));
   await Promise.all([second, site, third].map(tab => tab.close()));
 };
 
+/**
+ * Gets a whole list from the server, and from then on answers with it: on a busy machine, a later one may lack rows.
+ * Returns the list, which the caller may change.
+ * @param {Page} page
+ * @param {number} length
+ */
+const freezeList = async (page, length) => {
+  const list = await until(`a list of ${length} events`, async () => {
+    const answer = await (await page.waitForResponse(SEARCH)).json();
+    /** @type {import('../../crates/cli/console/src/web/event-answers.js').EventRow[]} */
+    const rows = answer.rows;
+    return rows.filter(row => row.deliveries[0]?.outcome === 'sent').length === length && answer;
+  });
+  await page.route(SEARCH, route => route.fulfill({ json: { ...list, asOf: Date.now() } }));
+  return list;
+};
+
 /** @type {Step} */
-const keepsFocusAndSelection = async (page, shop) => {
+const keepsFocusAndSelection = async page => {
+  const freezing = freezeList(page, 2);
   await visit(page, '/n/shop/events');
+  const list = await freezing;
+  const newest = list.rows.shift();
+  await refresh(page);
+  await rowOf(page, 'evt_2').waitFor({ state: 'detached' });
   const link = rowOf(page, 'evt_1').locator('a.opens');
   await link.focus();
   await link.evaluate(element => getSelection()?.selectAllChildren(element));
   const selected = () => page.evaluate(() => getSelection()?.toString());
   const before = await selected();
   assert.ok(before);
-  await shop.sendStripe('stripe', stripeEvent('evt_2', HOSTILE, {}));
+  list.rows.unshift(newest);
   await rowOf(page, 'evt_2').getByText(HOSTILE_SHOWN).waitFor();
   assert.equal(await selected(), before);
 
@@ -116,17 +138,17 @@ const keepsFocusAndSelection = async (page, shop) => {
 
 /** @type {Step} */
 const marksStaleRowsAndRecovers = async page => {
-  const green = rowOf(page, 'evt_1').locator('.icon.green').first();
-  const colour = () => green.evaluate(icon => getComputedStyle(icon).color);
-  const fresh = await colour();
+  const colourOf = (/** @type {Locator} */ element) => element.evaluate(own => getComputedStyle(own).color);
+  const sent = rowOf(page, 'evt_1').locator('.icon.green').first();
+  const grey = await colourOf(page.locator('.session'));
   await page.route('**/api/**', route => route.abort());
   await refresh(page);
   await page.getByText('What you see may be out of date').waitFor();
   await page.getByText(/^Stale: from/).waitFor();
   await page.getByText('Gateways unknown').waitFor();
-  assert.notEqual(await colour(), fresh);
+  assert.equal(await colourOf(sent), grey);
   await page.unroute('**/api/**');
-  await page.getByText(/^Updated/).waitFor();
+  await until('green', async () => (await colourOf(sent)) !== grey);
   await page.getByText('1 of 1 gateway').first().waitFor();
 };
 
@@ -142,8 +164,8 @@ const dropsRowsThatAreForbidden = async page => {
 };
 
 /** @type {Step} */
-const explainsAMissingView = async page => {
-  await visit(page, '/n/typo/events');
+const explainsAMissingView = async (page, shop) => {
+  await open(page, await shop.ui(), '/n/typo/events');
   await page.getByRole('heading', { name: 'This view isn’t available' }).waitFor();
   await page.getByRole('combobox', { name: 'Namespace' }).selectOption('shop');
   await rowOf(page, 'evt_1').waitFor();
@@ -194,6 +216,7 @@ await Shop.run(
     withPage(async page => {
       await shop.forward('stripe', [{ name: 'billing' }]);
       await shop.sendStripe('stripe', stripeEvent('evt_1', 'invoice.paid', {}));
+      await shop.sendStripe('stripe', stripeEvent('evt_2', HOSTILE, {}));
       const steps = [
         keepsALinksTarget,
         sharesTheTokenOnlyWithItsOwnTabs,

@@ -1,13 +1,13 @@
-// Takes the manual's pictures of the web UI.
+// Takes the manual's pictures of the console.
 //
 //   node picture.mjs MODULES PROGRAM FOLDER
 //
 // It runs in the repository's root, with kubectl on the PATH.
 
-import { join } from 'node:path';
+import { delimiter, dirname, join, resolve } from 'node:path';
 
-import { go, withPage } from './browser.mjs';
-import { Shop, stripeEvent } from './shop.mjs';
+import { go, open, withPage } from './browser.mjs';
+import { Shop, program, stripeEvent } from './shop.mjs';
 
 /**
  * @import { Page } from 'playwright-core'
@@ -49,6 +49,7 @@ const sendEachType = async (shop, firstId) => {
 const takePicture = async (page, file, size) => {
   await page.setViewportSize(size);
   await page.mouse.move(0, 0);
+  await page.locator('[aria-busy=true]').first().waitFor({ state: 'detached' });
   await page.screenshot({ path: join(folder, file) });
 };
 
@@ -62,8 +63,7 @@ const showRetriedEvent = async (page, shop) => {
   };
   await shop.forward('stripe', [{ name: 'billing', when: "!body.type.startsWith('customer.')" }, { name: 'ledger' }]);
   await sendEachType(shop, 1041);
-  await page.goto(await shop.ui());
-  await go(page, 'Events');
+  await open(page, shop.sample.link, '/n/shop/events');
   await page.getByRole('row', { name: /2 attempts/ }).click();
   await page.getByRole('article').getByText('upstream is restarting').waitFor();
 };
@@ -73,15 +73,15 @@ const showOutage = async (page, shop) => {
   shop.answer = path => (path === '/billing' ? [503, 'database is read-only'] : [204, '']);
   await sendEachType(shop, 1101);
   await go(page, 'Overview');
-  await page.getByRole('heading', { name: /billing .* has been failing since/ }).waitFor();
-  await page.getByText('10 events from stripe wait').waitFor();
+  await page.getByRole('link', { name: 'Show the Destination' }).waitFor();
+  await page.getByRole('link', { name: /Waiting\s*10/ }).waitFor();
 };
 
 /** @type {Step} */
 const showFindings = async (page, shop) => {
   await shop.sendSampleScan();
   await page.getByRole('combobox', { name: 'Namespace' }).selectOption('demo');
-  await page.getByRole('heading', { name: '1 open proposal' }).waitFor();
+  await page.getByRole('link', { name: 'Review' }).waitFor();
   await go(page, 'Observations');
   await page.locator('.foot').getByText('22 Observations', { exact: true }).waitFor();
 };
@@ -89,11 +89,17 @@ const showFindings = async (page, shop) => {
 /** @param {Page} page */
 const showProposal = async page => {
   await go(page, 'Remediations');
-  await page.getByRole('link', { name: /must not be public.*expires in/ }).click();
+  await page.getByRole('row', { name: /must not be public.*expires in/ }).click();
   await page.getByRole('article').getByText('+ "internal"').waitFor();
   // The rule's status counts the proposal a little later.
-  await page.getByText('1 made').waitFor();
+  await page
+    .getByRole('table', { name: /rules/i })
+    .getByRole('cell', { name: /^(Made )?1$/ })
+    .waitFor();
 };
+
+// The page's commands name a program that isn't on the PATH by its whole path.
+process.env.PATH = dirname(resolve(program)) + delimiter + process.env.PATH;
 
 await Shop.run(
   shop =>

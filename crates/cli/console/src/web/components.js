@@ -113,9 +113,18 @@ export class Copy extends Component {
   }
 }
 
+/**
+ * Keeps a line from breaking inside a flag, as it would after each hyphen.
+ * @param {string} text
+ */
+const withWholeFlags = text =>
+  text
+    .split(/((?<= )--?[a-z][a-z-]{0,20})/)
+    .map((part, index) => (index % 2 ? h('span', { class: 'flag' }, part) : part));
+
 /** @param {{ text: string, what?: string }} props A command or some YAML, with a button that copies it */
 export const Command = ({ text, what = 'the command' }) =>
-  h('div', { class: 'code' }, h('pre', null, text), h(Copy, { text, what }));
+  h('div', { class: 'code' }, h('pre', null, withWholeFlags(text)), h(Copy, { text, what }));
 
 /** @param {{ pairs: [string, Children][] }} props Those without a value are left out. */
 export const Facts = ({ pairs }) =>
