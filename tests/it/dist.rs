@@ -113,6 +113,7 @@ fn with_recorders(dir: &Path, script: &[&str], programs: &[&str], failing: &str)
         script[0],
         "tools/long-run.sh",
         "tools/phase.sh",
+        "tools/test-times.sh",
         "charts/zen-fabric/Chart.yaml",
     ] {
         write(file, &read(file));
