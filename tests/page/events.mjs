@@ -206,6 +206,12 @@ const turnsPagesOfWaitingEvents = async (page, shop) => {
   const row = await page.getByRole('row', { name: /order_1\b/ }).boundingBox();
   assert.ok(row && row.height < 200, `beside an open event, a row is ${row?.height} px high`);
   assert.deepEqual(await lookAt(page, 'waiting'), []);
+  const folded = panelOf(page).getByText('earlier attempts with the same result');
+  await until('the third attempt', async () => {
+    await shop.command('retry', 'order_1');
+    await page.getByRole('button', { name: 'Refresh' }).click();
+    return folded.isVisible();
+  });
 
   shop.answer = () => [200, 'ok'];
   await shop.command('retry', '--waiting', '--yes');

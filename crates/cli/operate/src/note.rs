@@ -60,7 +60,7 @@ impl Note {
     pub fn for_page(&self) -> String {
         match self {
             Self::Remark(text) | Self::Warning(text) | Self::Error(text) => text.clone(),
-            Self::About(field, text) => format!("{} {text}", field.label()),
+            Self::About(field, text) => format!("“{}” {text}", field.label()),
             Self::LeftOut { source, reason } => format!("{source} is left out: {reason}"),
             Self::Gap { source, reason } => format!("in {source}, {reason}"),
         }

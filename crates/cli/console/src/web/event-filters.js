@@ -137,7 +137,11 @@ export class EventFilters extends Component {
       isRange && this.#input('since', 'From, in UTC', { type: 'datetime-local' }),
       isRange && this.#input('until', 'Until, in UTC', { type: 'datetime-local' }),
       !parameters.tab && this.#select('outcome', 'Outcome', OUTCOMES),
-      this.#input('type', 'Type', { placeholder: 'Type: invoice.*', list: 'event-types' }),
+      this.#input('type', 'Type', {
+        placeholder: 'Type',
+        title: 'Such as invoice.* or push,release',
+        list: 'event-types',
+      }),
       h(
         'datalist',
         { id: 'event-types' },

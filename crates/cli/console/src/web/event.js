@@ -8,16 +8,19 @@ import { duration, fullTime, sentence } from './format.js';
 import { Panel } from './panel.js';
 import { PayloadView } from './payload.js';
 import { polled } from './polled.js';
-import { get, route } from './server.js';
+import { get, post, route } from './server.js';
 import { Component, Fragment, h } from './ui.js';
 
 /**
  * @import { Parameters } from './address.js'
- * @import { Acceptance, Attempt, DeliveryDetails, EventDetails, Payload } from './event-answers.js'
+ * @import { Acceptance, Attempt, DeliveryDetails, EventDetails, EventList, Payload } from './event-answers.js'
  * @import { Children } from './ui.js'
  * @typedef {{ namespace: string, id: string, parameters: Parameters }} EventProps
  * @typedef {{ title?: string }} EventState
  */
+
+/** Time after which an event's details are read again although its rows are the same, in milliseconds. */
+const READ_AGAIN_AFTER = 60_000;
 
 /** @param {string | null} text */
 const code = text => text && h('code', null, text);
@@ -94,8 +97,8 @@ const Delivery = ({ namespace, row, delivery }) => {
   const remark = !attempts.length && withoutAttempts(delivery);
   const mapping = link('mapping', { parameters: { ingestor: row.ingestor, event: row.eventId } });
   const isTriable = destination === 'observations' && row.payload !== null;
-  // The last attempt already shows the response that a cause would quote.
-  const isTold = attempts.length > 0 && (outcome === 'failed' || !delivery.reason);
+  const last = attempts.at(-1);
+  const isQuoted = last && delivery.cause?.endsWith(last.answer || last.result);
   /** @type {[string, Children][]} */
   const ids = webhookIds.map(webhookId => ['webhook-id', code(webhookId)]);
   return h(
@@ -103,7 +106,7 @@ const Delivery = ({ namespace, row, delivery }) => {
     { class: 'event-delivery' },
     h(
       'div',
-      { class: 'row wrap' },
+      { class: 'row' },
       h('h3', null, destination, ' ', h('span', { class: 'soft' }, host)),
       h(State, { delivery }),
     ),
@@ -111,7 +114,7 @@ const Delivery = ({ namespace, row, delivery }) => {
     attempts.length > 0 && h(Attempts, { attempts, acceptedAt: row.acceptedAt }),
     remark && h('p', { class: 'soft' }, remark),
     changes.map(({ action, user, at }) => h('p', { class: 'soft' }, `It was ${action} by ${user} on ${fullTime(at)}.`)),
-    h(Cause, { delivery: isTold && attempts.at(-1)?.answer ? { ...delivery, cause: null } : delivery }),
+    h(Cause, { delivery: isQuoted ? { ...delivery, cause: null } : delivery }),
     (ids.length > 0 || id) && h(Facts, { pairs: [...ids, ['Dead letter', outcome === 'failed' && code(id)]] }),
     h(EventActions, { namespace, row, delivery, explains: true }),
     isTriable && h('div', null, h('a', { class: 'button small', href: mapping }, 'Try a mapping')),
@@ -144,11 +147,34 @@ export class EventPanel extends Component {
   /** The payloads that have come, by their rows' keys. Each is read once. @type {Map<string, Payload | null>} */
   #payloads = new Map();
 
+  /** The last details, and the event's rows of that time. @type {{ rows: string, event: EventDetails } | null} */
+  #last = null;
+
   /**
+   * Gateways log each reading of responses. So a refresh asks for the event's rows, and for its details if they differ.
    * @param {AbortSignal} signal
    * @returns {Promise<EventDetails>}
    */
   #load = async signal => {
+    const { namespace, id, parameters } = this.props;
+    const filter = { id, ingestor: parameters.of };
+    /** @type {EventList} */
+    const list = await post(route(namespace, 'events', 'search'), { filter }, { signal });
+    const rows = JSON.stringify([list.rows, list.missing, list.choices.searchesPayloads]);
+    const known = this.#last?.rows === rows ? this.#last.event : null;
+    if (known?.acceptances.length && !known.missing.length && list.asOf - known.asOf < READ_AGAIN_AFTER) {
+      return { ...known, asOf: list.asOf, pollAfter: list.pollAfter };
+    }
+    const event = await this.#read(signal);
+    this.#last = { rows, event };
+    return event;
+  };
+
+  /**
+   * @param {AbortSignal} signal
+   * @returns {Promise<EventDetails>}
+   */
+  #read = async signal => {
     const { namespace, id, parameters } = this.props;
     const payloads = this.#payloads;
     /** @type {(payload: boolean) => Promise<EventDetails>} */

@@ -21,7 +21,7 @@ use super::{
     list::narrowed,
     name_of,
 };
-use admin::history::KeptRequest;
+use admin::{history::KeptRequest, wire::parse_record_id};
 use base::time::Clock;
 use command::Failure;
 
@@ -178,7 +178,7 @@ impl Finder {
         let complete_from = self.report.complete_from.take();
         let is_within_filter = |it: &Cursor| Some(it.end()) > filter.selection.since;
         let mut page = Page::cut(events, complete_from.filter(is_within_filter));
-        self.add_attempts_of_repeats(&mut page.events).await?;
+        self.add_attempts(&mut page.events).await?;
         self.report.notes.summarize(self.since);
         self.report.notes.summarize_failures();
         let is_empty = is_first && page.events.is_empty() && page.older.is_none();
@@ -191,29 +191,26 @@ impl Finder {
         Ok(page)
     }
 
-    /// A list has the failures of only one run. So the attempts of what was retried or resent are read as well.
-    async fn add_attempts_of_repeats(&mut self, events: &mut [KeptRequest]) -> Result<(), Failure> {
-        let mut ids_by_ingestor: BTreeMap<_, Vec<_>> = BTreeMap::new();
-        for event in &*events {
-            if event.deliveries.iter().any(|it| !it.changes.is_empty()) {
-                let ids = ids_by_ingestor.entry(event.ingestor.clone()).or_default();
-                ids.push(event.id.clone());
-            }
+    /// A list says nothing of retries and resends, so the attempts of a page are read by its ids.
+    async fn add_attempts(&mut self, events: &mut [KeptRequest]) -> Result<(), Failure> {
+        let mut query = Query {
+            avoids_payloads: true,
+            ..Query::default()
+        };
+        let selection = &mut query.selection;
+        selection.ingestor.clone_from(&self.ingestor);
+        selection.ids = events.iter().map(|it| it.id.clone()).collect();
+        selection.ids.retain(|id| parse_record_id(id).is_some());
+        if selection.ids.is_empty() {
+            return Ok(());
         }
         let mut attempts = BTreeMap::new();
-        for (ingestor, ids) in ids_by_ingestor {
-            let mut query = Query {
-                avoids_payloads: true,
-                ..Query::default()
-            };
-            (query.selection.ingestor, query.selection.ids) = (ingestor, ids);
-            let note = |_: usize, event: KeptRequest| {
-                for delivery in event.deliveries {
-                    attempts.insert((event.id.clone(), delivery.destination), delivery.attempts);
-                }
-            };
-            self.in_histories(&query, note).await?;
-        }
+        let note = |_: usize, event: KeptRequest| {
+            for delivery in event.deliveries {
+                attempts.insert((event.id.clone(), delivery.destination), delivery.attempts);
+            }
+        };
+        self.in_histories(&query, note).await?;
         for event in events {
             for delivery in &mut event.deliveries {
                 let key = (event.id.clone(), delivery.destination.clone());
