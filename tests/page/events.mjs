@@ -74,7 +74,10 @@ const findsAnEventAndShowsItsAttempts = async (page, shop) => {
   await page.getByRole('cell', { name: HOSTILE_SHOWN }).waitFor();
   await page.setViewportSize({ width: 390, height: 664 });
   const first = await page.locator('.events tbody tr').first().boundingBox();
-  assert.ok(first && first.y + 44 <= 664, 'on a phone, the first event begins on the first screen');
+  assert.ok(first && first.y + first.height <= 664, 'on a phone, the first event is on the first screen');
+  await page.getByRole('button', { name: 'Filters', exact: true }).click();
+  await page.getByLabel('Outcome').waitFor();
+  await page.getByRole('button', { name: 'Filters', exact: true }).click();
   await page.setViewportSize({ width: 1280, height: 900 });
   assert.deepEqual(await lookAt(page, 'events'), []);
 
@@ -197,7 +200,7 @@ const turnsPagesOfWaitingEvents = async (page, shop) => {
   await page.getByText('100 waiting events on this page.').waitFor();
   await page.getByRole('button', { name: 'Older' }).click();
   await until('the second page', async () => String((await idsOn(page)).sort().reverse()) === String(oldest));
-  await page.getByRole('link', { name: 'order_1', exact: true }).click();
+  await page.getByRole('link', { name: /order_1\b/ }).click();
   await page.reload();
   await panelOf(page).getByText('the database is read-only').first().waitFor();
   await panelOf(page)

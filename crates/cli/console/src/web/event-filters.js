@@ -1,15 +1,15 @@
 // The form above the lists of events. Its values live in the address, and the server reads them.
 
 import { changed, go, here } from './address.js';
-import { Icon } from './components.js';
+import { Button, Icon } from './components.js';
 import { refresh } from './refresh.js';
-import { Component, createRef, h } from './ui.js';
+import { Component, classes, createRef, h } from './ui.js';
 
 /**
  * @import { Parameters } from './address.js'
  * @import { Choices, EventFilter } from './event-answers.js'
  * @typedef {{ parameters: Parameters, choices: Choices | undefined, types: string[] }} FormProps
- * @typedef {{ typed: Parameters }} FormState `typed` has the field that differs from the address.
+ * @typedef {{ typed: Parameters, isUnfolded?: boolean }} FormState `typed` has the field that differs from the address.
  */
 
 const FIELDS = ['ingestor', 'destination', 'type', 'id', 'text', 'where', 'time', 'since', 'until', 'outcome'];
@@ -126,11 +126,19 @@ export class EventFilters extends Component {
     const { parameters, choices, types } = this.props;
     const searchesPayloads = choices?.searchesPayloads ?? true;
     const hint = searchesPayloads ? 'Text in the body or the ids' : 'Text in the ids';
+    const hidden = FIELDS.filter(name => name !== 'text' && parameters[name]).length;
+    const { isUnfolded = false } = this.state;
+    const unfolds = {
+      class: 'unfolds',
+      pressed: isUnfolded,
+      onClick: () => this.setState({ isUnfolded: !isUnfolded }),
+    };
+    const style = classes('filters event-filters', isUnfolded && 'is-unfolded');
     const isRange = parameters.time === 'range';
     const expression = { class: 'expression', placeholder: "CEL: body.type == 'invoice.paid'" };
     return h(
       'form',
-      { class: 'filters event-filters', role: 'search', onChange: this.#search, onSubmit: this.#searchAgain },
+      { class: style, role: 'search', onChange: this.#search, onSubmit: this.#searchAgain },
       this.#select('ingestor', 'Ingestor', orAny('All Ingestors', choices?.ingestors)),
       this.#select('destination', 'Destination', orAny('All Destinations', choices?.destinations)),
       this.#select('time', 'Time', TIMES),
@@ -155,6 +163,7 @@ export class EventFilters extends Component {
         this.#input('text', hint, { placeholder: hint, ref: this.#text }),
       ),
       (searchesPayloads || parameters.where) && this.#input('where', 'CEL expression', expression),
+      h(Button, unfolds, hidden ? `Filters (${hidden})` : 'Filters'),
       h('button', { class: 'primary' }, 'Search'),
     );
   }

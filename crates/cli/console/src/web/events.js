@@ -55,6 +55,15 @@ const drawUndelivered = (namespace, row, delivery) =>
     h(EventActions, { namespace, row, delivery }),
   );
 
+/** @param {EventRow} row */
+const drawNames = ({ type, id, ingestor }) => [
+  type && h('b', null, type),
+  ' ',
+  h('span', { class: 'event-id' }, h('code', { class: 'clamp' }, id)),
+  ' ',
+  h('span', { class: 'soft' }, ingestor),
+];
+
 /**
  * @param {ViewProps} props
  * @returns {Column<EventRow>[]}
@@ -68,9 +77,7 @@ const columnsOf = ({ namespace, parameters }) => {
     h('time', { dateTime: acceptedAt }, `${day(acceptedAt)} ${clock(acceptedAt)}`);
   return [
     { title: 'Accepted (UTC)', class: 'tight soft event-time', cell: drawTime },
-    { title: 'Type', class: 'event-type', cell: row => row.type && h('b', null, row.type) },
-    { title: 'Id', class: 'event-id', cell: row => h('code', { class: 'clamp' }, row.id) },
-    { title: 'Ingestor', class: 'soft event-ingestor', cell: row => row.ingestor },
+    { title: 'Event', class: 'event-names', cell: drawNames },
     { title: 'Deliveries', class: 'wide', cell: row => h('div', { class: 'deliveries' }, drawDeliveries(row)) },
   ];
 };
@@ -155,8 +162,8 @@ class Lists extends Component {
       rows: list.rows,
       keyOf: row => row.key,
       hrefOf: row => opened(row.eventId, { of: row.ingestor }),
-      linkColumn: 2,
-      isCurrent: row => row.eventId === name && row.ingestor === parameters.of,
+      linkColumn: 1,
+      isCurrent: row => [row.eventId, row.id].includes(name) && row.ingestor === (parameters.of ?? row.ingestor),
       foot: this.#drawPager(list, noun),
     });
   };
