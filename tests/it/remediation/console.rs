@@ -18,7 +18,7 @@ fn objects(text: &str) -> Vec<Value> {
 
 /// An upgrade edits the policy, whose UID and age cores compare with each proposal.
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-ignored"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn a_proposal_from_before_the_upgrade_is_approved_in_a_persons_name() {
     let world = World::new().await;
     let team = world.namespace("upgraded").await;

@@ -42,7 +42,7 @@ fn approval(by: &str) -> Value {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-ignored"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn the_pod_impersonates_only_its_user_its_groups_and_a_person() {
     let world = World::start().await;
     world.bind("shop", "zen-fabric-view", ONCALL).await;
@@ -96,7 +96,7 @@ async fn the_pod_impersonates_only_its_user_its_groups_and_a_person() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-ignored"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn sessions_and_approvals_have_the_persons_name_and_no_other() {
     let world = World::start().await;
     for role in ["zen-fabric-resend", "zen-fabric-ui-approve"] {
@@ -223,7 +223,7 @@ async fn check_until(world: &World, user: &User, flag: &str, part: &str) -> Outp
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-ignored"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn check_fails_if_the_console_has_any_other_role() {
     let world = World::start().await;
     let maps = "/apis/zen.watcher.io/v1/namespaces/zen-system/shardmaps";
