@@ -72,6 +72,8 @@ class Flow {
   #key;
   #isOpen = false;
   #isDismissed = false;
+  /** The user was last told that the result is unknown. */
+  #isLost = false;
   /** Number of times that `apply` was asked. Only the last one is followed. */
   #tries = 0;
 
@@ -168,15 +170,12 @@ class Flow {
    */
   async #follow(plan, own) {
     const path = route(this.#wish.namespace, 'changes', plan.run);
-    for (await pause(); own === this.#tries; await pause()) {
+    const isWanted = () => own === this.#tries && !(this.#isLost && this.#isDismissed);
+    for (await pause(); isWanted(); await pause()) {
       const state = await get(path).catch(describe);
-      if (own !== this.#tries) return;
-      if (typeof state !== 'string') {
-        if (this.#take(plan, state)) return;
-        continue;
-      }
-      this.#lost(plan, state);
-      if (this.#isDismissed) return;
+      if (!isWanted()) return;
+      if (typeof state === 'string') this.#lost(plan, state);
+      else if (this.#take(plan, state)) return;
     }
   }
 
@@ -186,6 +185,7 @@ class Flow {
    * @param {Run} run
    */
   #take(plan, run) {
+    this.#isLost = false;
     if (run.state === 'refused') this.#refused(run.problem);
     else if (run.state === 'ended') this.#ended(plan, run);
     else {
@@ -211,6 +211,7 @@ class Flow {
    * @param {Children[]} details
    */
   #lost(plan, why, ...details) {
+    this.#isLost = true;
     const action = h(Button, { key: 'again', class: 'primary', onClick: () => this.#apply(plan) }, 'Try again');
     const advice =
       this.#wish.verb === 'resend'
