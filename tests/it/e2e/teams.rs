@@ -5,6 +5,7 @@ mod commands;
 mod console;
 mod console_verbs;
 mod dev;
+mod hosted;
 mod laptop;
 mod network;
 mod open_page;

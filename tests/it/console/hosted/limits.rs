@@ -59,7 +59,7 @@ async fn a_person_gets_six_requests_at_once_and_holds_up_nobody_else() {
     // A browser loads dozens of scripts at once.
     assert_eq!(hosted.get(&ann, "/web/page.js").await.status, 200);
 
-    open.pop();
+    drop(open.pop().unwrap());
     eventually("a request that is given up makes room", async || {
         hosted.get(&ann, "/api/me").await.status == 200
     })

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// What every receiver writes into its response.
-const TEXT: &str = "ann@example.com";
+pub(super) const TEXT: &str = "ann@example.com";
 
 const VIEWER: &str = "token-events";
 

@@ -361,14 +361,18 @@ impl World {
 
     /// Starts a core, without which no object gets a status.
     pub(super) fn start_core(&mut self) -> Process {
+        self.start_core_as(&User::admin())
+    }
+
+    pub(super) fn start_core_as(&mut self, user: &User) -> Process {
         let journal = |gateway: &Process| {
             let ready: Value = serde_json::from_str(&gateway.ready_file()).unwrap();
             ready["journal"].as_str().unwrap().to_owned()
         };
         let journals = Vec::from_iter(self.gateways.iter().map(journal)).join(",");
         let flags = format!("--pod-name=core-0 --pod-uid=uid --peer-port=0 --gateways={journals}");
-        let admin = self.cluster.kubeconfig(&User::admin());
-        let of_gateways = std::mem::replace(&mut self.installation.kubeconfig, admin);
+        let of_core = self.cluster.kubeconfig(user);
+        let of_gateways = std::mem::replace(&mut self.installation.kubeconfig, of_core);
         let core = self.installation.start("core", &flags, &[]);
         self.installation.kubeconfig = of_gateways;
         core
