@@ -42,7 +42,7 @@ impl Issuer {
         fs::write(dir.path().join("ca.crt"), certificate).unwrap();
         let issuer = Self {
             server: Recorder::start(Some(tls), |_| ()).unwrap(),
-            pair: KeyPair::generate().unwrap(),
+            pair: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
             dir,
         };
         issuer.serve_keys();

@@ -25,7 +25,7 @@ impl Rig {
     async fn start() -> Arc<Self> {
         let rig = Arc::new(Self {
             keys: Keys::default(),
-            pair: KeyPair::generate().unwrap(),
+            pair: KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
             published: Mutex::new(Some("old")),
             fetches: AtomicUsize::new(0),
             readiness: Readiness::new(),
