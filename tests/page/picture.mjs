@@ -74,7 +74,7 @@ const showOutage = async (page, shop) => {
   await sendEachType(shop, 1101);
   await go(page, 'Overview');
   await page.getByRole('link', { name: 'Show the Destination' }).waitFor();
-  await page.getByRole('link', { name: /Waiting\s*10/ }).waitFor();
+  await page.getByRole('link', { name: 'Waiting 10 right now' }).waitFor();
 };
 
 /** @type {Step} */
@@ -105,7 +105,7 @@ await Shop.run(
   shop =>
     withPage(async page => {
       await showRetriedEvent(page, shop);
-      await takePicture(page, 'page.png', { width: 1560, height: 1000 });
+      await takePicture(page, 'page.png', { width: 1440, height: 1000 });
       await showOutage(page, shop);
       await takePicture(page, 'outage.png', { width: 1440, height: 740 });
       await showFindings(page, shop);
