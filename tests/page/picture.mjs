@@ -107,11 +107,11 @@ await Shop.run(
       await showRetriedEvent(page, shop);
       await takePicture(page, 'page.png', { width: 1440, height: 1000 });
       await showOutage(page, shop);
-      await takePicture(page, 'outage.png', { width: 1440, height: 740 });
+      await takePicture(page, 'outage.png', { width: 1440, height: 840 });
       await showFindings(page, shop);
       await takePicture(page, 'findings.png', { width: 1440, height: 766 });
       await showProposal(page);
-      await takePicture(page, 'proposal.png', { width: 1440, height: 840 });
+      await takePicture(page, 'proposal.png', { width: 1440, height: 562 });
     }),
   ['--sample-events', '--replicas=1'],
 );
