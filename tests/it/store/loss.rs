@@ -118,9 +118,11 @@ async fn a_new_journal_that_no_survivor_has_listed_keeps_its_place_in_the_order(
     fleet.service.go_down();
     let flags = format!("{} {REQUIRE}", ring[2]);
     fleet.start_gateways(&[2], &flags).await;
-    fleet.gateways[0]
-        .until_metric("zen_fabric_gateway_ring_members 1")
-        .await;
+    eventually("a survivor has probed the new gateway", async || {
+        let ring = fleet.gateways[0].process().ask("/ring").await;
+        ring.text().contains("gateway-2")
+    })
+    .await;
     let mut sent = fleet.send_with_retries(ORDERED, &[2], 3).await;
     fleet.gateways[2].kill();
     fleet.replace_core().await;
