@@ -437,8 +437,9 @@ const STATUS_WRITES: [&str; 4] = ["/status?", "/status\"", "patch_status(", "rep
 fn a_status_is_written_in_one_place() {
     let is_write = |code: &str| STATUS_WRITES.iter().any(|text| code.contains(text));
     let mut writers = product_sources();
-    // The embedded API serves statuses.
+    // The embedded API serves statuses, and the web UI has a view whose address ends alike.
     writers.retain(|file, _| !covers("crates/runtime/embedded/", file));
+    writers.remove("crates/cli/console/src/files.rs");
     writers.retain(|_, text| code(text).any(|(_, code)| is_write(code)));
     assert_eq!(
         Vec::from_iter(writers.keys()),

@@ -33,9 +33,9 @@ await withPage(async page => {
 
     await go(page, 'Mapping');
     const lock = page.getByText('This view isn’t available');
-    await (level === 'events' ? lock : page.getByRole('textbox').first()).waitFor();
+    await (level === 'events' ? lock : page.getByText('has a mapping to try')).waitFor();
     await go(page, 'Observations');
-    await page.getByText(`token-${level} may not list observations in the namespace shop`, { exact: false }).waitFor();
+    await page.getByText(`token-${level} may not list observations in the namespace shop`).waitFor();
 
     await visit(page, '/n/bank/events');
     await page.getByText('may not create eventsessions in the namespace bank').waitFor();

@@ -58,6 +58,14 @@ async fn dev_and_ui_serve_the_same_console_behind_the_same_guards() {
         .await;
     assert_refused(&other, 404, "--also default");
     a_mistyped_namespace_is_an_error(&dev).await;
+
+    let data = dir.path().join("data");
+    std::fs::remove_file(data.join(admin::token::TOKEN_FILE)).unwrap();
+    let line = format!("ui --data-dir {}", data.display());
+    let without_token = Process::command(&dir.path().join("other"), &line);
+    let warning = without_token.line_with("but no events").await;
+    assert_contains(&warning, "admin-token");
+    without_token.line_with("The Observations of demo").await;
 }
 
 async fn a_mistyped_namespace_is_an_error(dev: &Dev) {

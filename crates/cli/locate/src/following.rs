@@ -65,6 +65,8 @@ pub enum Way {
     },
     /// One gateway, with a token.
     AdminPort(Arc<Transport>),
+    /// None, for this reason.
+    Closed(String),
 }
 
 impl fmt::Debug for Way {
@@ -72,6 +74,7 @@ impl fmt::Debug for Way {
         match self {
             Self::TeamsPorts { .. } => f.write_str("TeamsPorts"),
             Self::AdminPort(_) => f.write_str("AdminPort"),
+            Self::Closed(_) => f.write_str("Closed"),
         }
     }
 }
@@ -256,6 +259,7 @@ async fn look_up(
     now: Instant,
 ) -> Result<Sighting, Failure> {
     let (transports, api, level) = match way {
+        Way::Closed(why) => return Err(why.into()),
         Way::AdminPort(transport) => {
             transport.refresh().await;
             (vec![transport], None, LEVELS.wanted)

@@ -14,7 +14,7 @@ use crate::{
     teams_port::TeamsPort,
 };
 use command::{
-    Environment, Failure, Streams,
+    Environment, Exit, Failure, Streams,
     connection::ClusterFlags,
     dev_cluster::{TrialCluster, embedded_api_flags},
 };
@@ -78,9 +78,11 @@ impl TeamFlags {
         environment: &Environment,
     ) -> Result<Way, Failure> {
         let flags = GatewayFlags::of_team(self, Some(&namespace.name));
-        Ok(match flags.local_transport(environment)? {
-            Some(transport) => Way::AdminPort(Arc::new(transport)),
-            None => Way::TeamsPorts {
+        Ok(match flags.local_transport(environment) {
+            Err(failure) if failure.exit() == Exit::Usage => return Err(failure),
+            Err(failure) => Way::Closed(failure.in_one_line()),
+            Ok(Some(transport)) => Way::AdminPort(Arc::new(transport)),
+            Ok(None) => Way::TeamsPorts {
                 api: namespace.api.clone(),
                 fleet: fleet.clone(),
             },

@@ -167,7 +167,8 @@ impl Health {
         Self {
             is_enabled: is_enabled(object),
             is_updating: is_updating(object),
-            is_ready: ready_condition(object).is_some_and(|it| text_at(it, "/status") == "True"),
+            is_ready: ready_condition(object)
+                .is_some_and(|it| it.get("status").is_some_and(|it| it == "True")),
             problem: ObjectSummary::of(kind, object, now).problem,
         }
     }
