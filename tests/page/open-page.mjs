@@ -13,14 +13,15 @@ import { open, withPage } from './browser.mjs';
  * @property {string} [gateways] What the navigation says about them
  * @property {number} [events] The number of rows
  * @property {string} [says] Part of a notice. Without it, there must be none.
- * @property {boolean} [isUnsure] In place of the others: a notice warns, and nothing says that all gateways answer.
+ * @property {boolean} [isUnsure] In place of the others: the rows are doubted, and so are the gateways.
  */
 
 /** @param {Expectation} expected Runs in the page */
 const meets = ({ gateways = '', events, says, isUnsure }) => {
   const session = document.querySelector('.session')?.textContent ?? '';
   const notices = document.querySelector('main .polled [role=status]')?.textContent ?? '';
-  if (isUnsure) return notices !== '' && !/(\d) of \1 gateways/.test(session);
+  const isDoubted = notices !== '' || document.querySelector('main .polled.stale') !== null;
+  if (isUnsure) return isDoubted && !/(\d) of \1 gateways/.test(session);
   const hasRows = document.querySelectorAll('main .polled:not(.stale) tbody tr').length === events;
   return hasRows && session.includes(gateways) && (says ? notices.includes(says) : notices === '');
 };

@@ -1,6 +1,9 @@
 //! Defines the form of all answers: how fresh and how complete each is, or why there is none.
 
-use std::time::{Duration, Instant};
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
 
 use axum::{
     Json,
@@ -9,6 +12,7 @@ use axum::{
     middleware::Next,
     response::{IntoResponse, Response},
 };
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::json;
 
@@ -30,8 +34,44 @@ const PAUSE_FACTOR: u32 = 4;
 /// Longest text with which axum refuses a request that it can't parse.
 const MAX_REJECTION_BYTES: usize = 4_096;
 
+/// Maximum number of paths whose last duration a caller keeps, each of at most [`MAX_PATH_CHARS`]. Beyond it, all are
+/// forgotten.
+const MAX_PATHS: usize = 256;
+
+/// Two longest names of Kubernetes, and the rest of a route.
+const MAX_PATH_CHARS: usize = 600;
+
 tokio::task_local! {
-    static REQUEST_START: Instant;
+    static TIMING: Timing;
+}
+
+#[derive(Clone, Copy)]
+struct Timing {
+    start: Instant,
+    /// How long the last request with the same path took.
+    previous: Duration,
+}
+
+#[derive(Default)]
+struct LastDurations(Mutex<HashMap<String, Duration>>);
+
+impl LastDurations {
+    fn record(&self, path: String, duration: Duration) {
+        let mut durations = self.0.lock();
+        if durations.len() >= MAX_PATHS {
+            durations.clear();
+        }
+        durations.insert(path, duration);
+    }
+}
+
+impl Timing {
+    /// Only work that is slow twice in a row makes the pause longer. One slow answer may have waited for a stalled API
+    /// server, after which the view must not rest for minutes.
+    fn pause(self, now: Instant) -> Duration {
+        let work = now.saturating_duration_since(self.start).min(self.previous);
+        (work * PAUSE_FACTOR).max(MIN_PAUSE)
+    }
 }
 
 /// What a view shows. `T` is a struct or a map, whose fields stand beside the others.
@@ -59,14 +99,13 @@ impl<T> Answer<T> {
     /// Call it when the work is done: the time until then sets the view's pause.
     pub fn new(caller: &Caller, value: T) -> Self {
         let clock = caller.clock();
-        let work = REQUEST_START.try_with(|at| clock.instant().saturating_duration_since(*at));
-        let pause = work.unwrap_or_default() * PAUSE_FACTOR;
+        let pause = TIMING.try_with(|timing| timing.pause(clock.instant()));
         Self {
             value,
             as_of: clock.now(),
             missing: Vec::new(),
             notes: Vec::new(),
-            poll_after: pause.max(MIN_PAUSE).as_millis(),
+            poll_after: pause.unwrap_or(MIN_PAUSE).as_millis(),
         }
     }
 
@@ -156,8 +195,16 @@ impl IntoResponse for ApiError {
 
 /// Times a request for [`Answer::new`], and gives axum's own refusals the form of an [`ApiError`].
 pub(crate) async fn complete(Asking(caller): Asking, request: Request, next: Next) -> Response {
-    let answering = REQUEST_START.scope(caller.clock().instant(), next.run(request));
-    let response = answering.await;
+    let path: String = request.uri().path().chars().take(MAX_PATH_CHARS).collect();
+    let (durations, start) = (caller.state::<LastDurations>(), caller.clock().instant());
+    let previous = durations.0.lock().get(&path).copied().unwrap_or_default();
+    let response = TIMING
+        .scope(Timing { start, previous }, next.run(request))
+        .await;
+    durations.record(
+        path,
+        caller.clock().instant().saturating_duration_since(start),
+    );
     let status = response.status();
     if status.is_success() || is_json(response.headers()) {
         return response;
