@@ -33,8 +33,8 @@ const rowOf = (page, name) => page.locator('.flow-target', { hasText: name });
  * @type {(page: Page, shop: Shop, title: string) => Promise<unknown>}
  */
 const paste = async (page, shop, title) => {
-  const shown = await page.locator('.start li', { hasText: title }).locator('pre').innerText();
-  const command = shown.replace(/--to \S+/, `--to http://${shop.host}/stripe`);
+  const shown = await page.locator('.start li', { hasText: title }).locator('pre').allInnerTexts();
+  const command = shown.join('\n').replace(/--to \S+/, `--to http://${shop.host}/stripe`);
   return shell(command, { cwd: shop.data, env: { ...process.env, KUBECACHEDIR: join(shop.data, 'kubectl') } });
 };
 
@@ -47,13 +47,9 @@ const keepsTheFirstStepsUntilADelivery = async (page, shop) => {
   await paste(page, shop, 'Create an Ingestor and a Destination');
   await paste(page, shop, 'Create the Secret');
   await paste(page, shop, 'Apply the file');
-  await shop.endpoint('stripe');
   await shop.sendStripe('stripe', {}, { secret: 'another secret', expected: 401 });
-  await page.locator('.start').getByText('A request was refused as bad_signature').waitFor();
-  await page
-    .getByRole('table', { name: 'Refused requests' })
-    .getByText(/requests? to stripe/)
-    .waitFor();
+  await page.locator('.start').getByText('A request was refused as ').waitFor();
+  await page.getByRole('row', { name: /bad_signature \d+ requests? to stripe/ }).waitFor();
   await assertLaidOut(page, 'start-refused');
   await writeFile(join(shop.data, 'secret.txt'), 'forgotten');
   await paste(page, shop, 'Send a test event');
@@ -159,5 +155,5 @@ await Shop.run(
       await opensADestinationForNotifications(page, shop);
       await showsATakeoverAndThenNothingGreen(page, shop);
     }),
-  ['--replicas=2'],
+  ['--replicas=2', '--sample-events'],
 );

@@ -50,8 +50,10 @@ async fn forward_to_a_failing_service(dev: &Dev, ingestors: &[&str]) {
     let url = serve(Router::new().route("/", post(async || StatusCode::SERVICE_UNAVAILABLE))).await;
     create_destination(dev, "billing", json!({ "http": { "url": url } })).await;
     for name in ingestors {
-        let spec =
-            json!({ "normalize": null, "output": { "destinations": [{ "name": "billing" }] } });
+        let spec = json!({
+            "source": { "webhook": { "idempotency": { "field": "/id" } } },
+            "normalize": null, "output": { "destinations": [{ "name": "billing" }] },
+        });
         dev.api::<Ingestor>()
             .await
             .create_from(ingestor_manifest("demo", name, spec))
@@ -66,8 +68,9 @@ async fn send(dev: &Dev, ingestor: &str, id: u32, hops: u8) {
         let request = request
             .header("content-type", "application/json")
             .header("zen-hops", hops.to_string());
-        let request = request.body(Full::from(json!({ "id": id }).to_string()));
-        Sender::new().send(request.unwrap()).await.unwrap().status == 202
+        let request = request.body(Full::from(json!({ "id": format!("evt_{id}") }).to_string()));
+        let answer = Sender::new().send(request.unwrap()).await.unwrap();
+        matches!(answer.status, 200 | 202)
     })
     .await;
 }

@@ -29,7 +29,7 @@ struct Step {
     title: &'static str,
     text: String,
     /// Commands, or a URL, to copy.
-    snippet: Option<String>,
+    snippets: Vec<String>,
     /// What went wrong at the last try.
     problem: Option<String>,
 }
@@ -178,7 +178,10 @@ impl<'a> Reader<'a> {
         send.extend((auth.scheme == "github").then(|| "--event ping".to_owned()));
         send.push(r#"--data '{"id":"evt_1"}'"#.to_owned());
         lines.push(send.join(" "));
-        Step::new("Send a test event", text, lines.join("\n"))
+        Step {
+            snippets: lines,
+            ..Step::without_snippet("Send a test event", text)
+        }
     }
 }
 
@@ -187,14 +190,14 @@ impl Step {
         Self {
             title,
             text: text.into(),
-            snippet: None,
+            snippets: Vec::new(),
             problem: None,
         }
     }
 
     fn new(title: &'static str, text: impl Into<String>, snippet: impl Into<String>) -> Self {
         Self {
-            snippet: Some(snippet.into()),
+            snippets: vec![snippet.into()],
             ..Self::without_snippet(title, text)
         }
     }

@@ -17,6 +17,9 @@ import { classes, h } from './ui.js';
 /** The name under which an Ingestor's own Observations stand among its Destinations. */
 const OBSERVATIONS = 'observations';
 
+/** @param {Element | null} element The Ingestor to which a problem's link has led */
+const reveal = element => void requestAnimationFrame(() => element?.scrollIntoView({ block: 'nearest' }));
+
 /**
  * @param {string} label
  * @param {number | null} value
@@ -98,7 +101,7 @@ const drawFlow = (flow, context) => {
   };
   return h(
     'li',
-    { key: name ?? '', class: classes('flow', isChosen && 'is-chosen') },
+    { key: name ?? '', class: classes('flow', isChosen && 'is-chosen'), ref: isChosen ? reveal : undefined },
     h(
       'div',
       { class: 'row wrap' },

@@ -111,7 +111,7 @@ export interface DroppedRepeats {
 
 export interface Start {
   title: string;
-  steps: { title: string; text: string; snippet: string | null; problem: string | null }[];
+  steps: { title: string; text: string; snippets: string[]; problem: string | null }[];
   hasTraffic: boolean;
 }
 

@@ -26,6 +26,7 @@ export const Refusals = ({ rows }) =>
   rows.length > 0 &&
   table({
     label: 'Refused requests',
+    class: 'refusals',
     rows,
     keyOf: row => `${row.ingestor}/${row.reason}`,
     columns: [
@@ -48,6 +49,7 @@ const drawRepeats = rows =>
   rows.length > 0 &&
   table({
     label: 'Dropped repeats',
+    class: 'refusals',
     rows,
     keyOf: row => row.ingestor,
     columns: [

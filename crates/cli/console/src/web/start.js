@@ -6,13 +6,13 @@ import { h } from './ui.js';
 /** @import { Start } from './problem-answers.js' */
 
 /** @param {Start['steps'][number]} step */
-const drawStep = ({ title, text, snippet, problem }) =>
+const drawStep = ({ title, text, snippets, problem }) =>
   h(
     'li',
     { key: title },
     h('h3', null, title),
     h(Prose, { text, class: 'soft' }),
-    snippet && h(Command, { text: snippet, what: `what stands under “${title}”` }),
+    snippets.map(snippet => h(Command, { text: snippet, what: `what stands under “${title}”` })),
     problem && h(Prose, { text: problem, class: 'red' }),
   );
 
