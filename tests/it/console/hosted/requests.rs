@@ -82,7 +82,7 @@ async fn a_post_needs_the_consoles_own_origin_and_there_is_no_cors() {
     }
     assert_eq!(send(SEARCH, &[json, marker]).await.status, 403);
     let preflight = [("origin", "https://wiki.example.com")];
-    assert_eq!(send("OPTIONS /api/me", &preflight).await.status, 403);
+    assert_eq!(send("OPTIONS /api/me", &preflight).await.status, 405);
     assert!(api.requests_for_people().is_empty());
 
     let (own, form) = (("origin", URL), ("content-type", "text/plain"));
