@@ -143,7 +143,10 @@ fn add_objects(world: &World, namespace: &str) {
         "source": format!("finding-of-{namespace}"), "category": "security", "severity": "high",
         "eventType": "test", "detectedAt": "2026-01-01T00:00:00Z",
     });
-    let rule = json!({ "match": { "ingestor": "mapped" }, "target": target, "action": { "patch": patch } });
+    let rule = json!({
+        "match": { "ingestor": "mapped" }, "action": { "patch": patch },
+        "target": { "apiVersion": "v1", "kind": "ConfigMap", "name": { "value": door } },
+    });
     let config_map = json!({
         "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "namespace": namespace, "name": door },
     });
