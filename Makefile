@@ -50,7 +50,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-journal journal-crash chaos chaos-regions chaos-list picture bench-paging lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-console load-journal journal-crash chaos chaos-regions chaos-list picture bench-paging lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -300,6 +300,9 @@ journal-crash: ## Cut the power in N random histories of the journal (default 2,
 
 load-security: shipped harness ## What verification costs, and what unsigned requests and other tenants cost a sender: seven minutes
 	$(LOADTEST) verification neighbours
+
+load-console: ## Memory and lists of a hosted console with 20 people and 100,000 Observations: five minutes
+	$(CARGO) test --release --features testing --test it console::findings::crowd -- --ignored --nocapture --test-threads=1
 
 load-journal: ## The trimming bar of the journal: 2,000,000 records, one paused Ingestor beside a busy one
 	ZEN_JOURNAL_RECORDS=2000000 $(CARGO) test --release --features testing -p zen-fabric-journal --test journal trim::

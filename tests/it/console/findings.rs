@@ -2,6 +2,8 @@
 //!
 //! No core runs, so the tests write the statuses, and nothing acts on a decision between two of their steps.
 
+mod crowd;
+
 use std::collections::BTreeSet;
 
 use api::{Observation, ZenAgentRemediation, observation::OPEN_SELECTOR};

@@ -194,14 +194,13 @@ fn lines<'a>(rows: &[&'a ObservationRow], filter: &Filter) -> Vec<PlacedLine<'a>
 
 fn line_of<'a>(group: &[&'a ObservationRow], order: Order) -> Option<PlacedLine<'a>> {
     let rows = || group.iter().copied();
-    let (first, resources) = match group {
-        [only] => (*only, 1),
-        _ => {
-            let fields = rows().map(ObservationRow::fields);
-            let resources = fields.map(|it| (it.kind, it.resource_namespace, it.resource));
-            let first = rows().min_by_key(|row| place(row, 1, order))?;
-            (first, resources.collect::<HashSet<_>>().len())
-        }
+    let (first, resources) = if let [only] = group {
+        (*only, 1)
+    } else {
+        let fields = rows().map(ObservationRow::fields);
+        let resources = fields.map(|it| (it.kind, it.resource_namespace, it.resource));
+        let first = rows().min_by_key(|row| place(row, 1, order))?;
+        (first, resources.collect::<HashSet<_>>().len())
     };
     let line = Line {
         first,
