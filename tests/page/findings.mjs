@@ -5,12 +5,11 @@
 // It runs in the repository's root, with kubectl on the PATH.
 
 import assert from 'node:assert/strict';
-import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 import { assertAccessible, go, lookAt, open, visit, withPage } from './browser.mjs';
-import { Shop, shell } from './shop.mjs';
+import { Shop, shell, stripeEvent } from './shop.mjs';
 
 /**
  * @import { Page } from 'playwright-core'
@@ -44,7 +43,7 @@ const findsOneCveInTheSampleScan = async (page, shop) => {
   await open(page, shop.sample.link, '/n/demo/observations');
   // Three are the sample's pushes, and one announces the proposal.
   await listed(page, '22 Observations');
-  await page.getByText('No fix can show for 18 open findings').waitFor();
+  await page.getByText('The sources of 18 open findings show no fixes').waitFor();
   await assertAccessible(page, 'observations');
 
   await page.getByRole('group', { name: 'Source' }).getByRole('link', { name: 'trivy' }).click();
@@ -166,9 +165,7 @@ const showsFullRulesMissingPermissionsAndRefusals = async page => {
 
 /** @type {Step} */
 const worksWithoutGatewaysAndKeepsTextAsText = async (page, shop) => {
-  // Without this token, the command reaches the API server, but no gateway.
-  await rm(join(shop.data, 'admin-token'));
-  await open(page, await shop.ui(), '/n/shop/observations');
+  await open(page, await shop.uiWithoutGateways(), '/n/shop/observations');
   await page.getByText('No Observations in shop').waitFor();
   await page.getByText('init falco').waitFor();
   const hostile = '<img src=x onerror=alert(1)>\u001b[2J';
@@ -201,6 +198,27 @@ const worksWithoutGatewaysAndKeepsTextAsText = async (page, shop) => {
   await page.getByRole('article').getByText("doesn't exist any more").waitFor();
 };
 
+/** @type {Step} */
+const countsNoAlertThatIsResolved = async (page, shop) => {
+  const normalize = {
+    category: { value: 'operations' },
+    severity: { value: 'critical' },
+    eventType: { expression: "'alert_' + body.type" },
+    ended: { expression: "body.type == 'resolved'" },
+    details: { fingerprint: { value: 'disk' } },
+  };
+  const source = { webhook: { auth: [{ stripe: { secretRef: { name: 'stripe' } } }] } };
+  await shop.create('Ingestor', 'alerts', { source, normalize });
+  await shop.sendStripe('alerts', stripeEvent('1', 'firing', {}));
+  await visit(page, '/n/shop/observations#severity=critical');
+  await page.getByRole('row', { name: /Open.*alert_firing/ }).waitFor();
+  await shop.sendStripe('alerts', stripeEvent('2', 'resolved', {}));
+  await page.getByRole('link', { name: 'critical 0' }).waitFor();
+  await page.getByRole('link', { name: 'Show 2 in other states' }).click();
+  await page.getByRole('row', { name: /Resolved.*alert_firing/ }).waitFor();
+  assert.deepEqual(await lookAt(page, 'resolved-alert'), []);
+};
+
 await Shop.run(
   shop =>
     withPage(async page => {
@@ -210,6 +228,7 @@ await Shop.run(
       await tellsWhatIsOpenFromWhatHasEnded(page, shop);
       await showsFullRulesMissingPermissionsAndRefusals(page);
       await worksWithoutGatewaysAndKeepsTextAsText(page, shop);
+      await countsNoAlertThatIsResolved(page, shop);
     }),
   ['--sample-events', '--replicas=1'],
 );

@@ -123,7 +123,8 @@ export class Shop {
    */
   #spawn(...args) {
     const env = { ...process.env, ZEN_FABRIC_HOOK_HOSTS: '', ZEN_FABRIC_POD_NAME: 'gateway-0' };
-    const child = spawn(program, [...args, `--data-dir=${this.data}`], { stdio: ['ignore', 'pipe', 'inherit'], env });
+    const where = args.some(it => it.startsWith('--kubeconfig')) ? [] : [`--data-dir=${this.data}`];
+    const child = spawn(program, [...args, ...where], { stdio: ['ignore', 'pipe', 'inherit'], env });
     this.processes.push(child);
     let printed = '';
     child.stdout.on('data', part => (printed += part));
@@ -141,6 +142,12 @@ export class Shop {
   /** Starts `zen-fabric ui`, and returns its link. */
   ui() {
     return this.#spawn('ui', '--namespace=shop', '--also=demo', '--output=json')(/"link":"(.+)"/);
+  }
+
+  /** Starts a `zen-fabric ui` that reaches the API server, but no gateway, and returns its link. */
+  uiWithoutGateways() {
+    const kubeconfig = `--kubeconfig=${join(this.data, 'kubeconfig')}`;
+    return this.#spawn('ui', '--namespace=shop', kubeconfig, '--output=json')(/"link":"(.+)"/);
   }
 
   /** @returns {Promise<{ name: string, pid: number }[]>} */

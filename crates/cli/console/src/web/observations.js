@@ -156,8 +156,8 @@ const drawRows = ({ found: { page, withoutFixes } }, { name, parameters }) => {
     foot: h(Pages, { page, noun: isByFinding ? 'finding' : 'Observation' }),
   });
   const note =
-    `No fix can show for ${count(withoutFixes, 'open finding')} here, as with all that come by webhook. ` +
-    'Such a finding stays open until nothing has reported it for its period.';
+    `The sources of ${count(withoutFixes, 'open finding')} show no fixes, as with every webhook. ` +
+    'Such a finding stays open after its fix, until nothing has reported it for its whole period.';
   return h(Fragment, null, rows, withoutFixes > 0 && h('div', { class: 'note' }, h(Icon, { name: 'info' }), note));
 };
 
