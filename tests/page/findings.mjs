@@ -168,6 +168,7 @@ const worksWithoutGatewaysAndKeepsTextAsText = async (page, shop) => {
   await open(page, await shop.uiWithoutGateways(), '/n/shop/observations');
   await page.getByText('No Observations in shop').waitFor();
   await page.getByText('init falco').waitFor();
+  assert.equal(await page.getByText('1 of 1 gateway').count(), 0);
   const hostile = '<img src=x onerror=alert(1)>\u001b[2J';
   const name = 'payments-reconciliation-worker-for-the-european-union-blue-7d9f8c6b5d-x2k4q';
   const resource = { kind: 'Pod', namespace: 'payments-production-europe-west-primary', name };

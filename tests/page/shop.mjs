@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { exec, execFile, spawn } from 'node:child_process';
 import { createHmac, randomUUID } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { cp, mkdtemp, readFile, rm } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { request } from 'node:https';
 import { tmpdir } from 'node:os';
@@ -145,9 +145,11 @@ export class Shop {
   }
 
   /** Starts a `zen-fabric ui` that reaches the API server, but no gateway, and returns its link. */
-  uiWithoutGateways() {
-    const kubeconfig = `--kubeconfig=${join(this.data, 'kubeconfig')}`;
-    return this.#spawn('ui', '--namespace=shop', kubeconfig, '--output=json')(/"link":"(.+)"/);
+  async uiWithoutGateways() {
+    // The command would find the gateway beside the original.
+    const copy = join(this.data, 'elsewhere', 'config');
+    await cp(join(this.data, 'kubeconfig'), copy);
+    return this.#spawn('ui', '--namespace=shop', `--kubeconfig=${copy}`, '--output=json')(/"link":"(.+)"/);
   }
 
   /** @returns {Promise<{ name: string, pid: number }[]>} */

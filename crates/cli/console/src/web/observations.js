@@ -93,10 +93,11 @@ const drawFinding = ({ first, observations }, isByFinding) => {
 };
 
 /** @param {ObservationLine} line */
-const drawResource = ({ first, observations, resources }) => [
-  h('b', null, resources > 1 ? count(resources, 'resource') : first.resource),
-  h('small', null, observations > 1 ? count(observations, 'Observation') : describeKind(first)),
-];
+const drawResource = ({ first, observations, resources }) => {
+  const title = resources > 1 ? count(resources, 'resource') : first.resource;
+  const subtitle = observations > 1 ? count(observations, 'Observation') : describeKind(first);
+  return Boolean(title || subtitle) && [h('b', null, title), h('small', null, subtitle)];
+};
 
 /** @param {ObservationLine} line */
 const drawTime = ({ first: { detectedAt, lastSeen } }) => [
