@@ -167,7 +167,7 @@ async fn measure(namespaces: usize) {
     let looking = async {
         let issuer = Issuer::start();
         let hosted = Hosted::start(&kubeconfig, &issuer, json!({})).await;
-        let people = (0..PEOPLE).map(async |person| {
+        let people = (0..PEOPLE).map(async |person: usize| {
             let group = ["sre", "helpdesk"][person % 2];
             let token = issuer.token(&format!("person-{person}@example.com"), &[group]);
             look(&hosted, &token, person, namespaces).await;

@@ -166,12 +166,19 @@ impl<R> Listing<R> {
                 self.next_read_at = began_at.plus(LONG_PAUSE);
             }
             Ending::Failed(why) => {
+                // A request that has only waited for its time limit has cost the API server nothing.
+                let has_rows = !read.batches.is_empty();
+                let work = if has_rows {
+                    now.since(began_at)
+                } else {
+                    Duration::ZERO
+                };
                 let is_better = |kept: &Rows<R>| kept.is_complete || kept.len() >= read.len();
-                if !read.batches.is_empty() && !self.kept.as_ref().is_some_and(is_better) {
+                if has_rows && !self.kept.as_ref().is_some_and(is_better) {
                     self.kept = Some(read);
                 }
                 self.problem = Some(why);
-                let pause = now.since(began_at).saturating_mul(FAILURE_PAUSE_FACTOR);
+                let pause = work.saturating_mul(FAILURE_PAUSE_FACTOR);
                 self.next_read_at = began_at.plus(pause.clamp(SHORT_PAUSE, LONG_PAUSE));
             }
             Ending::Abandoned => {}

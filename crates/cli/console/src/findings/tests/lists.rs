@@ -114,6 +114,17 @@ async fn a_list_keeps_its_rows_through_a_failure_and_recovers() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_list_is_read_again_as_soon_as_a_hanging_request_has_ended() {
+    let world = World::of(many(8));
+    let ada = world.person("ada");
+    world.cluster.lock().delay = Duration::from_hours(1);
+    assert_eq!(progress(&ada.get("observations").await), ("reading", 0));
+    world.cluster.lock().delay = Duration::ZERO;
+    pass(call::TIME_LIMIT.as_secs()).await;
+    assert_eq!(progress(&ada.get("observations").await), ("complete", 8));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_first_list_that_fails_never_looks_complete() {
     let world = World::of(many(700));
     let ada = world.person("ada");
