@@ -33,7 +33,6 @@ use self::{
     refusal::Refusals,
     settings::Settings,
 };
-use crate::caller::Shared;
 use base::{
     tasks::Tasks,
     time::{Clock, SystemClock},
@@ -138,10 +137,9 @@ fn assemble(
         policy::watch(&own, &SystemClock, gate).await;
     });
 
-    let shared = Shared::new(Arc::clone(&clock), serving.clone(), fleet.names.clone());
     let callers = Callers::new(
         fleet,
-        shared,
+        serving.clone(),
         &settings.cluster,
         Arc::clone(&clock),
         registrar,

@@ -18,7 +18,7 @@ use crate::{
     caller::{Caller, Identity, Kind, Offer, Shared},
     pasted::Pasted,
 };
-use base::time::Clock;
+use base::{tasks::Tasks, time::Clock};
 use locate::{fleet::FleetClient, following::Way};
 use ops::metrics::Registrar;
 
@@ -29,6 +29,7 @@ pub(super) struct Callers {
     /// Has the Pod's own client.
     fleet: FleetClient,
     shared: Arc<Shared>,
+    tasks: Tasks,
     cluster: Option<String>,
     clock: Arc<dyn Clock>,
     visitors: Mutex<Visitors<Kept>>,
@@ -44,14 +45,16 @@ struct Kept {
 impl Callers {
     pub(super) fn new(
         fleet: FleetClient,
-        shared: Shared,
+        tasks: Tasks,
         cluster: &str,
         clock: Arc<dyn Clock>,
         registrar: Registrar<'_>,
     ) -> prometheus::Result<Self> {
         let help = "People who have used the hosted console within the last ten minutes";
+        let shared = Shared::new(Arc::clone(&clock), tasks.clone(), fleet.names.clone());
         Ok(Self {
             fleet,
+            tasks,
             shared: Arc::new(shared),
             cluster: (!cluster.is_empty()).then(|| cluster.to_owned()),
             clock,
@@ -90,6 +93,7 @@ impl Callers {
             own: self.fleet.client.clone(),
             person: api.clone(),
             clock: Arc::clone(&self.clock),
+            tasks: self.tasks.clone(),
             last: Arc::clone(&last_review),
         };
         let identity = Identity {
