@@ -21,7 +21,7 @@ use crate::{
     command::zen_fabric,
     common::{
         api::{ApiExt as _, ingestor_manifest},
-        assert_contains, eventually,
+        eventually,
         web::Sender,
     },
     e2e::{
@@ -255,10 +255,8 @@ async fn without_a_core_nothing_is_ready_and_the_gateway_tells_what_fails() {
     let overview = console.until(OVERVIEW, None, fails).await;
     assert!(!overview.to_string().contains("\"Ready\""), "{overview}");
     assert_eq!(state(&overview), "Unknown");
-    let page = console
-        .until("/api/problems", None, |it| it["doubt"].is_string())
-        .await;
-    assert_contains(page["doubt"].as_str().unwrap(), "hasn't renewed its Lease");
+    let names_the_lease = |it: &Value| it["doubt"].to_string().contains("hasn't renewed its Lease");
+    console.until("/api/problems", None, names_the_lease).await;
     let fleet = console
         .until("/api/fleet", None, |it| it["leader"]["isAlive"] == false)
         .await;
