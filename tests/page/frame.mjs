@@ -174,6 +174,20 @@ const explainsAMissingView = async (page, shop) => {
   await go(page, 'Events');
 };
 
+/** @type {Step} */
+const explainsAnEmptyFirstPage = async page => {
+  const empty = { doubt: null, namespaces: [], objects: 0, problems: [], notes: [], pollAfter: 5000 };
+  for (const [missing, title] of [
+    [[], 'You may see no namespace yet'],
+    [[{ source: 'shop', reason: 'no answer' }], 'No problem is known'],
+  ]) {
+    await page.route('**/api/problems', route => route.fulfill({ json: { ...empty, missing, asOf: Date.now() } }));
+    await go(page, 'Problems');
+    await page.getByRole('heading', { name: String(title) }).waitFor();
+    await go(page, 'Events');
+  }
+};
+
 /**
  * Lets the page's clock run ahead, with `/api/me` as that of a hosted console.
  * @type {Step}
@@ -224,6 +238,7 @@ await Shop.run(
         marksStaleRowsAndRecovers,
         dropsRowsThatAreForbidden,
         explainsAMissingView,
+        explainsAnEmptyFirstPage,
         restsWhileHiddenAndAfterALogin,
       ];
       for (const step of steps) await step(page, shop);

@@ -20,13 +20,27 @@ const MAX_LINKS = 12;
 const describeScope = ({ objects, namespaces }) =>
   `${count(objects, 'object')} in ${namespaces ? count(namespaces.length, 'namespace') : 'all namespaces'}`;
 
+/**
+ * Returns a title and a text that say why the list is empty.
+ * @param {FirstPageAnswer} answer
+ * @param {boolean} isKnown
+ */
+const explainCalm = (answer, isKnown) => {
+  if (answer.objects > 0) {
+    return [isKnown ? 'No problems' : 'No problem is known', `The statuses of ${describeScope(answer)} report none.`];
+  }
+  if (answer.missing.length > 0) return ['No problem is known', 'No status could be read.'];
+  if (answer.namespaces?.length === 0) {
+    const advice = 'Ask an administrator of a namespace to bind your group to the ClusterRole zen-fabric-view.';
+    return ['You may see no namespace yet', advice];
+  }
+  return ['There is no Ingestor yet', 'The overview of a namespace has the first steps.'];
+};
+
 /** @param {FirstPageAnswer} answer */
 const drawCalm = answer => {
   const isKnown = answer.doubt === null && answer.missing.length === 0 && answer.objects > 0;
-  const title = answer.objects ? (isKnown ? 'No problems' : 'No problem is known') : 'There is no Ingestor yet';
-  const text = answer.objects
-    ? `The statuses of ${describeScope(answer)} report none.`
-    : 'The overview of a namespace has the first steps.';
+  const [title, text] = explainCalm(answer, isKnown);
   const icon = isKnown ? h(Icon, { name: 'ok', tone: 'green' }) : h(Icon, { name: 'inbox', tone: 'grey' });
   return h('div', { class: 'card empty' }, icon, h('h2', null, title), h('p', null, text));
 };
