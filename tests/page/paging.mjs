@@ -3,7 +3,8 @@
 //   node paging.mjs MODULES PROGRAM [ROUNDS]
 //
 // A page costs the CPU time of its renderer's process, from the click that asks for it until its rows are painted. Each
-// round opens the console afresh, turns to the second page and back to the first, and then on to the 30th.
+// round opens the console afresh, turns between the first two pages until the scripts are compiled, and then on to
+// the 30th.
 
 import { open, withPage } from './browser.mjs';
 import { Shop, stripeEvent } from './shop.mjs';
@@ -14,6 +15,9 @@ const ROUNDS = Number(process.argv[4] ?? 9);
 const LAST_PAGE = 30;
 const EVENTS = 3100;
 const SENDERS = 8;
+
+/** Number of turns before the first one that counts. It is odd, so that they end on the second page. */
+const WARMING_TURNS = 11;
 
 /** @param {Shop} shop */
 const sendEvents = async shop => {
@@ -74,7 +78,7 @@ const measureRound = async (page, link) => {
   await page.getByText('100 events on this page.').waitFor();
   const session = await page.context().newCDPSession(page);
   await session.send('Performance.enable');
-  await page.evaluate(turn, 'Older');
+  for (let number = 0; number < WARMING_TURNS; number += 1) await page.evaluate(turn, number % 2 ? 'Newer' : 'Older');
   const first = await costOfTurn(page, session, 'Newer');
   for (let number = 2; number < LAST_PAGE; number += 1) await page.evaluate(turn, 'Older');
   const last = await costOfTurn(page, session, 'Older');

@@ -131,12 +131,16 @@ impl Shop {
         .await;
     }
 
-    /// Returns the lines of JSON that a command prints, once it has succeeded.
-    async fn printed(&self, line: &str) -> Vec<Value> {
-        let line = format!("{line} -n shop -o json");
+    /// Returns what a command prints, once it has succeeded.
+    async fn printed_text(&self, line: &str) -> String {
+        let line = format!("{line} -n shop");
         let ask = async || Some(self.dev.run(&line, "").await).filter(|it| it.code == 0);
-        let output = found(&line, ask).await;
-        let lines = output.out.lines();
+        found(&line, ask).await.out
+    }
+
+    async fn printed(&self, line: &str) -> Vec<Value> {
+        let output = self.printed_text(&format!("{line} -o json")).await;
+        let lines = output.lines();
         lines.map(|it| serde_json::from_str(it).unwrap()).collect()
     }
 
@@ -341,7 +345,8 @@ async fn an_event_is_what_the_command_describes(shop: &Shop) {
 
 async fn rows_follow_retries_and_cancellations(shop: &Shop) {
     let letters = json!({ "destination": "ledger", "outcomes": ["failed"] });
-    let change = async |line: &str| shop.dev.run(&format!("{line} -n shop"), "").await.ok();
+    // A command changes nothing while a history lags, so it is repeated.
+    let change = async |line: &str| drop(shop.printed_text(line).await);
     change("retry rej_1 --destination ledger").await;
     let has_failed_again =
         |it: &Value| it["attemptCount"] == 2 && it["state"] == "failed" && it["id"].is_string();
