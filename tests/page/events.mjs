@@ -43,6 +43,13 @@ const search = async (page, label, text) => {
   await page.keyboard.press('Enter');
 };
 
+/**
+ * Repeats a command that fails, as it does without a change while a history lags.
+ * @param {Shop} shop
+ * @param {string[]} args
+ */
+const change = (shop, ...args) => until(args.join(' '), () => shop.command(...args).then(() => true));
+
 /** @param {Page} page */
 const panelOf = page => page.getByRole('article', { name: 'Open event' });
 
@@ -110,7 +117,7 @@ const keepsFiltersAndOpenEventsFresh = async (page, shop) => {
   await asked;
   await page.getByRole('link', { name: 'evt_2' }).click();
   await panelOf(page).getByText('503 Service Unavailable').waitFor();
-  await shop.command('resend', 'evt_2', '--destination=billing');
+  await change(shop, 'resend', 'evt_2', '--destination=billing');
   await shop.sendStripe('stripe', stripeEvent('evt_4', 'customer.created', {}), LOOPING);
   await panelOf(page).getByRole('listitem').filter({ hasText: 'Resent' }).getByText('200 OK').waitFor();
   await page.getByRole('row', { name: /evt_2.*billing 200 · 3 attempts/ }).waitFor();
@@ -128,7 +135,7 @@ const showsADeadLetterWithItsButtons = async (page, shop) => {
   const event = panelOf(page);
   await event.getByText('"customer.created"').waitFor();
   assert.deepEqual(await lookAt(page, 'letter'), []);
-  await shop.command('cancel', '--failed', 'evt_4');
+  await change(shop, 'cancel', '--failed', 'evt_4');
   await refreshUntil(page, event.getByText('Cancelled', { exact: true }).first());
   await page.setViewportSize({ width: 390, height: 664 });
   await event.getByRole('button', { name: 'Retry now' }).waitFor();
@@ -217,7 +224,7 @@ const turnsPagesOfWaitingEvents = async (page, shop) => {
   });
 
   shop.answer = () => [200, 'ok'];
-  await shop.command('retry', '--waiting', '--yes');
+  await change(shop, 'retry', '--waiting', '--yes');
   await page.getByText('0 waiting events on this page.', { exact: true }).waitFor();
   await panelOf(page).getByText('200 OK').waitFor();
   await page.getByRole('button', { name: 'Newer' }).click();
