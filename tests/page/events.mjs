@@ -123,7 +123,11 @@ const keepsFiltersAndOpenEventsFresh = async (page, shop) => {
   await page.getByRole('row', { name: /evt_2.*billing 200 · 3 attempts/ }).waitFor();
   await listsOnly(page, ['evt_4', 'evt_2', 'evt_1']);
 
+  await page.route(LIST, route => route.abort());
   await go(page, 'Dead letters');
+  await page.getByRole('heading', { name: 'The console doesn’t answer' }).waitFor();
+  assert.equal(await page.getByRole('button', { name: 'Cancel all' }).count(), 0, 'no verb of the other tab stays');
+  await page.unroute(LIST);
   await listsOnly(page, ['evt_4']);
   assert.equal(await page.getByRole('search').getByLabel('Type').inputValue(), 'Customer.*');
   assert.equal(await page.getByLabel('Time').inputValue(), '1h');

@@ -18,7 +18,7 @@ import { Component, classes, h } from './ui.js';
  * @import { DeliveryRow, EventList, EventRow } from './event-answers.js'
  * @import { ViewProps } from './frame.js'
  * @import { Column } from './table.js'
- * @typedef {{ list?: EventList | null, searchedBackTo?: string | null }} ListState
+ * @typedef {{ list?: EventList | null, outcomes?: string, searchedBackTo?: string | null }} ListState
  */
 
 /** By the parameter `tab`, which for a list of events is their outcome. */
@@ -174,10 +174,14 @@ class Lists extends Component {
     const request = this.#request;
     const types = [...new Set(list?.rows.flatMap(row => row.type ?? []))].sort();
     const panel = name && h(EventPanel, { key: `${parameters.of}/${name}`, namespace, id: name, parameters });
-    const onAnswer = (/** @type {EventList | null} */ list) => this.setState({ list });
+    const { filter } = request;
+    const outcomes = String(filter.outcomes);
+    const onAnswer = (/** @type {EventList | null} */ list) => this.setState({ list, outcomes });
+    // The verbs depend on the outcome: those of another tab would cancel other events.
+    const actions = list && this.state.outcomes === outcomes ? list.actions : [];
     return h(
       View,
-      { title: 'Events', controls: list && h(ChangeAll, { namespace, filter: request.filter, actions: list.actions }) },
+      { title: 'Events', controls: actions.length > 0 && h(ChangeAll, { namespace, filter, actions }) },
       h(EventTabs, { parameters }),
       h(EventFilters, { parameters, choices: list?.choices, types }),
       searchedBackTo && this.#drawProgress(searchedBackTo),
