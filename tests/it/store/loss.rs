@@ -123,12 +123,22 @@ async fn a_new_journal_that_no_survivor_has_listed_keeps_its_place_in_the_order(
         ring.text().contains("gateway-2")
     })
     .await;
+    fleet.gateways[2].until_available().await;
+    // So no status lists the events.
+    fleet.kill_core();
     let mut sent = fleet.send_with_retries(ORDERED, &[2], 3).await;
     fleet.gateways[2].kill();
-    fleet.replace_core().await;
+    drop(fleet.start_another_core().await);
     sent.extend(fleet.send_with_retries(ORDERED, &[0, 1], 2).await);
     fleet.service.come_back();
-    // An event that could overtake would be sent by now: the service's backoff is still short.
+    let ingestors = fleet.cluster.api::<Ingestor>(NAMESPACE);
+    eventually("the new core has found the later events", async || {
+        let status = ingestors.get(ORDERED).await.unwrap().status;
+        let mut entries = status.iter().flat_map(|it| &it.destinations);
+        entries.any(|it| it.queued > 0)
+    })
+    .await;
+    // An event that could overtake would be sent by now.
     tokio::time::sleep(Duration::from_secs(10)).await;
     assert_eq!(fleet.service.arrivals(), [0; 0]);
 
