@@ -337,15 +337,18 @@ async fn apply_and_hang_up(console: &Console, mut confirmed: Value) -> Value {
         body.len()
     );
     let path = "/api/namespaces/shop/changes/hung-up";
-    let mut connection = TcpStream::connect(host).await.unwrap();
-    connection.write_all(request.as_bytes()).await.unwrap();
-    console
-        .until_any(path, None, |it| it["state"].is_string())
-        .await;
-    drop(connection);
-    console
-        .until_any(path, None, |it| it["state"] == "ended")
-        .await;
+    // On a busy machine the second count can be refused, which changes nothing.
+    eventually("the run has ended", async || {
+        let mut connection = TcpStream::connect(host).await.unwrap();
+        connection.write_all(request.as_bytes()).await.unwrap();
+        console
+            .until_any(path, None, |it| it["state"].is_string())
+            .await;
+        drop(connection);
+        let is_over = |it: &Value| it["state"] == "ended" || it["state"] == "refused";
+        console.until_any(path, None, is_over).await["state"] == "ended"
+    })
+    .await;
     confirmed
 }
 

@@ -6,6 +6,7 @@
 //! ```
 
 mod actions;
+mod room;
 mod runs;
 mod suspend;
 
@@ -21,10 +22,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::{sync::watch, time::timeout};
 
-use self::runs::{Begun, Run, Runs, State};
 pub(crate) use self::{
     actions::{Rights, actions_of, actions_of_list},
     suspend::suspend_action,
+};
+use self::{
+    room::{AllPlans, MAX_PLAN_BYTES, OwnPlans, Room},
+    runs::{Begun, Run, Runs, State},
 };
 use crate::{
     answer::{Answer, ApiError},
@@ -39,9 +43,6 @@ use operate::verbs::{
     filter::{Filter, FilterJson},
     find::Finder,
 };
-
-/// Memory for one plan: half of what a person gets of a hosted console.
-const MAX_PLAN_BYTES: usize = 64 << 20;
 
 /// Times for which `apply` waits for the count, and then for the change. An admin port ends a request after 10 s.
 const WAIT_FOR_COUNT: Duration = Duration::from_secs(6);
@@ -95,7 +96,7 @@ async fn plan(
 ) -> Result<Answer<Planned>, ApiError> {
     let run = random_run_name();
     let request = wish.request(&caller, &namespace.name, &run).await?;
-    let (change, mut finder) = make_plan(&caller, namespace, request).await?;
+    let (change, mut finder, _room) = make_plan(&caller, namespace, request).await?;
     let summary = change.summary(&finder);
     let answer = Answer::new(&caller, Planned { summary, run });
     Ok(with_notes(answer, finder.take_notes()))
@@ -172,12 +173,13 @@ pub(crate) async fn make_plan(
     caller: &Caller,
     namespace: Namespace,
     mut request: Request,
-) -> Result<(Change, Finder), Failure> {
+) -> Result<(Change, Finder, Room), ApiError> {
+    let room = Room::take(&caller.state::<OwnPlans>(), &caller.shared::<AllPlans>()).await?;
     request.max_bytes = Some(MAX_PLAN_BYTES);
     let journals = caller.journals(&namespace.name).await?;
     let mut finder = Finder::open(namespace, journals, &request.filter).await?;
     let change = Box::pin(Change::plan(request, &mut finder)).await?;
-    Ok((change, finder))
+    Ok((change, finder, room))
 }
 
 /// Plans again, and changes the events unless there are more than the user has `confirmed`.
@@ -191,12 +193,9 @@ async fn carry_out(
     let refuse = |status, problem| {
         reporter.send_modify(|run| run.state = State::Refused { status, problem });
     };
-    let (mut change, mut finder) = match make_plan(&caller, namespace, request).await {
+    let (mut change, mut finder, _room) = match make_plan(&caller, namespace, request).await {
         Ok(planned) => planned,
-        Err(failure) => {
-            let ApiError { status, detail } = failure.into();
-            return refuse(status, detail);
-        }
+        Err(ApiError { status, detail }) => return refuse(status, detail),
     };
     let count = change.count();
     if count > confirmed {

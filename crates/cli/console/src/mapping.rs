@@ -43,10 +43,13 @@ use operate::verbs::{
 
 const MAX_MAPPING_BYTES: usize = 64 << 10;
 
-/// Time for which a trial waits for the caller's previous one, as of another tab.
-const WAIT_FOR_OWN_TURN: Duration = Duration::from_secs(5);
+/// Pause of a view that nobody edits. Each trial fetches payloads, which the gateways record as an access.
+const IDLE_PAUSE: Duration = Duration::from_mins(1);
 
-/// A caller's turn covers the samples' memory, and the turn of the process its processor time.
+/// Time for which a trial waits for the others.
+const WAIT_FOR_TURN: Duration = Duration::from_secs(5);
+
+/// One trial runs at a time in a process, which limits the samples' memory and the processor time.
 #[derive(Default)]
 struct Turn(Arc<Mutex<()>>);
 
@@ -132,7 +135,7 @@ async fn attempt(
         );
         return Err(ApiError::new(StatusCode::FORBIDDEN, why));
     }
-    let own_turn = own_turn(&caller.state::<Turn>()).await?;
+    let turn = take_turn(&caller.shared::<Turn>()).await?;
     let ingestor = read_ingestor(&namespace, &name).await?;
     let applied = DecisionSpec::of(&ingestor, "");
     if !applied.makes_observations() {
@@ -154,11 +157,10 @@ async fn attempt(
     let samples: Vec<_> = events.into_iter().filter_map(|it| sample_of(&it)).collect();
     let in_force = trial::mapping_text(&applied);
     let text = attempt.text.unwrap_or_else(|| in_force.clone());
-    let turn = Arc::clone(&caller.shared::<Turn>().0).lock_owned().await;
     let owner = Arc::clone(&caller);
-    // It goes on if the caller hangs up, so it holds the turns.
+    // It goes on if the caller hangs up, so it holds the turn.
     let trying = base::blocking::run(move || {
-        let _turns = (own_turn, turn);
+        let _turn = turn;
         let chosen = chosen.unwrap_or_default();
         trial::dry_run(&text, &applied, &samples, &chosen, &**owner.clock())
     });
@@ -172,19 +174,25 @@ async fn attempt(
     } else {
         None
     };
+    // A draft, and a button that is on offer, are about to be applied or used.
+    let is_idle = outcome.is_in_force && retry.is_none();
     let tried = Tried {
         in_force,
         outcome,
         retry,
     };
-    Ok(with_notes(Answer::new(&caller, tried), finder.take_notes()))
+    let mut answer = Answer::new(&caller, tried);
+    if is_idle {
+        answer = answer.poll_after(IDLE_PAUSE);
+    }
+    Ok(with_notes(answer, finder.take_notes()))
 }
 
-async fn own_turn(turn: &Turn) -> Result<OwnedMutexGuard<()>, ApiError> {
+async fn take_turn(turn: &Turn) -> Result<OwnedMutexGuard<()>, ApiError> {
     let turn = Arc::clone(&turn.0).lock_owned();
-    let waited = tokio::time::timeout(WAIT_FOR_OWN_TURN, turn).await;
+    let waited = tokio::time::timeout(WAIT_FOR_TURN, turn).await;
     waited.map_err(|_elapsed| {
-        let why = "your previous trial of a mapping is still running: try again in a moment";
+        let why = "another trial of a mapping is still running: try again in a moment";
         ApiError::new(StatusCode::TOO_MANY_REQUESTS, why)
     })
 }
@@ -229,7 +237,7 @@ async fn offer_retry(
     namespace: Namespace,
     ingestor: &Ingestor,
     of_samples: FilterJson,
-) -> Result<Retry, Failure> {
+) -> Result<Retry, ApiError> {
     let filter = FilterJson {
         destination: OBSERVATIONS.to_owned(),
         outcomes: vec![history::Outcome::Failed],
@@ -244,7 +252,7 @@ async fn offer_retry(
     let rights = Rights::of(caller, &namespace.name).await;
     let action = rights.action(Verb::Retry, is_updating.then(|| updating.to_owned()));
     let request = Request::new(Verb::Retry, read_filter(caller, &filter)?)?;
-    let (change, _) = make_plan(caller, namespace, request).await?;
+    let (change, ..) = make_plan(caller, namespace, request).await?;
     Ok(Retry {
         count: change.count(),
         filter,
@@ -257,11 +265,11 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn a_caller_has_one_trial_at_a_time() {
+    async fn one_trial_runs_at_a_time() {
         let turn = Turn::default();
-        let first = own_turn(&turn).await.unwrap();
-        assert_eq!(own_turn(&turn).await.unwrap_err().status, 429);
+        let first = take_turn(&turn).await.unwrap();
+        assert_eq!(take_turn(&turn).await.unwrap_err().status, 429);
         drop(first);
-        assert!(own_turn(&turn).await.is_ok());
+        assert!(take_turn(&turn).await.is_ok());
     }
 }
