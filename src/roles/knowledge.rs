@@ -56,3 +56,20 @@ fn with_journals_of(
     }
     names
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_gateway_that_is_gone_is_named_once_unless_it_is_back() {
+        let names = |all: &[&str]| all.iter().map(|it| (*it).to_owned()).collect::<Vec<_>>();
+        let back = Neighbour {
+            name: "back".to_owned(),
+            ..Neighbour::default()
+        };
+        let departed = names(&["back", "listed", "new"]);
+        let named = with_journals_of(departed, names(&["listed"]), &[back]);
+        assert_eq!(named, ["listed", "new"]);
+    }
+}

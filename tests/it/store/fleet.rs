@@ -108,18 +108,6 @@ impl Fleet {
 
     /// Starts another core, and then stops the present one by SIGTERM, as a Deployment does.
     pub(super) async fn replace_core(&mut self) {
-        let mut old = self.start_another_core().await;
-        send_signal(old.pid(), Signal::TERM).unwrap();
-        let status = old.ended().await;
-        assert!(status.success(), "{status}");
-    }
-
-    pub(super) fn kill_core(&self) {
-        send_signal(self.core.pid(), Signal::KILL).unwrap();
-    }
-
-    /// Starts a core in place of the present one, which it returns.
-    pub(super) async fn start_another_core(&mut self) -> Process {
         let pod = format!("core-after-{}", self.core.pid());
         let [ca, pki] = ["ca", &format!("{pod}-pki")].map(|it| self.installation.data(it));
         let (ca, pki) = (ca.display(), pki.display());
@@ -133,7 +121,10 @@ impl Fleet {
         let data = self.installation.data(&pod);
         let mut new = Process::run("core", &data, |command| command.args(flags.split(' ')));
         new.ready::<Value>().await;
-        std::mem::replace(&mut self.core, new)
+        let mut old = std::mem::replace(&mut self.core, new);
+        send_signal(old.pid(), Signal::TERM).unwrap();
+        let status = old.ended().await;
+        assert!(status.success(), "{status}");
     }
 
     /// Starts these gateways with the store and further flags, and waits until they are ready.

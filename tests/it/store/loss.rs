@@ -1,13 +1,10 @@
 //! Tests that gateways can be lost with their disks, or freeze.
 
-use std::time::Duration;
-
 use api::Ingestor;
 use rustix::process::Signal;
 
 use super::{
     fleet::{Fleet, REQUIRE},
-    ring::ring_flags,
     service::{NAMESPACE, ORDERED},
 };
 use crate::common::eventually;
@@ -18,7 +15,7 @@ const ALL: &[usize] = &[0, 1, 2];
 #[ignore = "needs SeaweedFS: make test-ignored"]
 async fn events_arrive_in_order_after_the_loss_of_one_gateway_and_of_all() {
     let mut fleet = Fleet::start("loss", 3, REQUIRE).await;
-    // Without a ring, only a core knows the new journal until then, and none may own the Destination yet.
+    // Without a ring, until then only a core knows the new journal, and none may own the Destination yet.
     fleet.until_seen_at_home(0, 1).await;
     fleet.service.go_down();
     let mut sent = fleet.send_with_retries(ORDERED, ALL, 12).await;
@@ -100,50 +97,4 @@ async fn a_gateway_that_freezes_or_loses_the_store_is_replaced_until_it_is_back(
     fleet.service.gets_in_order(&sent).await;
     fleet.gateways[1].link.mend();
     fleet.gateways[1].until_available().await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-long"]
-async fn a_new_journal_that_no_survivor_has_listed_keeps_its_place_in_the_order() {
-    let (mut fleet, ring) = (Fleet::without_gateways("unlisted", 3).await, ring_flags(3));
-    for survivor in [0, 1] {
-        fleet.start_gateways(&[survivor], &ring[survivor]).await;
-    }
-    fleet.until_seen_at_home(0, 1).await;
-    fleet.until_seen_at_home(1, 0).await;
-    for survivor in &fleet.gateways[..2] {
-        survivor.link.refuse();
-        survivor.until_metric("zen_fabric_store_available 0").await;
-    }
-    fleet.service.go_down();
-    let flags = format!("{} {REQUIRE}", ring[2]);
-    fleet.start_gateways(&[2], &flags).await;
-    eventually("a survivor has probed the new gateway", async || {
-        let ring = fleet.gateways[0].process().ask("/ring").await;
-        ring.text().contains("gateway-2")
-    })
-    .await;
-    fleet.gateways[2].until_available().await;
-    // So no status lists the events.
-    fleet.kill_core();
-    let mut sent = fleet.send_with_retries(ORDERED, &[2], 3).await;
-    fleet.gateways[2].kill();
-    drop(fleet.start_another_core().await);
-    sent.extend(fleet.send_with_retries(ORDERED, &[0, 1], 2).await);
-    fleet.service.come_back();
-    let ingestors = fleet.cluster.api::<Ingestor>(NAMESPACE);
-    eventually("the new core has found the later events", async || {
-        let status = ingestors.get(ORDERED).await.unwrap().status;
-        let mut entries = status.iter().flat_map(|it| &it.destinations);
-        entries.any(|it| it.queued > 0)
-    })
-    .await;
-    // An event that could overtake would be sent by now.
-    tokio::time::sleep(Duration::from_secs(10)).await;
-    assert_eq!(fleet.service.arrivals(), [0; 0]);
-
-    for survivor in &fleet.gateways[..2] {
-        survivor.link.mend();
-    }
-    fleet.service.gets_in_order(&sent).await;
 }

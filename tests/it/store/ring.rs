@@ -8,21 +8,21 @@ use super::{
 };
 use crate::e2e::process::reserved_port;
 
-/// Returns for each of so many gateways the flags with which they form a ring.
-pub(super) fn ring_flags(count: usize) -> Vec<String> {
-    let ports: Vec<_> = (0..count).map(|_| reserved_port()).collect();
-    let addresses = ports.iter().map(|port| format!("127.0.0.1:{port}"));
-    let addresses = addresses.collect::<Vec<_>>().join(",");
-    let flags = |port| format!("--ring={addresses} --ring-port={port}");
-    ports.iter().map(flags).collect()
-}
-
 /// Starts one gateway for each entry of `own_flags`.
 pub(super) async fn fleet_with_ring(prefix: &'static str, own_flags: &[&str]) -> Fleet {
     let count = own_flags.len();
     let mut fleet = Fleet::without_gateways(prefix, count).await;
-    for (number, ring) in ring_flags(count).iter().enumerate() {
-        let flags = format!("{ring} {}", own_flags[number]);
+    let ports: Vec<_> = (0..count).map(|_| reserved_port()).collect();
+    let addresses: Vec<_> = ports
+        .iter()
+        .map(|port| format!("127.0.0.1:{port}"))
+        .collect();
+    for (number, port) in ports.iter().enumerate() {
+        let flags = format!(
+            "--ring={} --ring-port={port} {}",
+            addresses.join(","),
+            own_flags[number]
+        );
         fleet.start_gateways(&[number], &flags).await;
     }
     for gateway in &fleet.gateways {

@@ -273,6 +273,17 @@ async fn a_stream_that_ends_refuses_its_events_and_takes_the_owner_out_at_once()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_gateway_that_stops_answering_has_departed_at_that_time() {
+    let now = || Instant::now().into_std();
+    let (pair, start) = (Pair::start().await, now());
+    assert!(pair.caller.departed_since(start).is_empty());
+    pair.owners_tasks.token().cancel();
+    sleep(COMMIT).await;
+    assert_eq!(pair.caller.departed_since(start).len(), 1);
+    assert!(pair.caller.departed_since(now()).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_event_that_finds_the_way_to_owners_full_is_not_sent() {
     let pair = Pair::start().await;
     let mut large = event("slow");

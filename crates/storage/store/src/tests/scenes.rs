@@ -497,6 +497,26 @@ async fn a_gateway_that_dies_just_after_it_has_joined_is_adopted_without_a_listi
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_names_of_journals_count_as_complete_only_once_they_have_a_newcomers() {
+    for seconds in 0..6 {
+        let (fleet, [first]) = fleet_of(["g0"]).await;
+        fleet.run_for(seconds).await.unwrap();
+        let newcomer = fleet.start("g1", empty());
+        while !newcomer.serves("g1") {
+            fleet.run(Duration::from_millis(50)).await.unwrap();
+        }
+        newcomer.kill();
+        let gone_at = Some(tokio::time::Instant::now().into_std());
+        for _ in 0..20 {
+            let (names, complete_at) = first.keeper.journal_names();
+            assert!(complete_at <= gone_at || names.contains(&"g1".to_owned()));
+            fleet.run_for(1).await.unwrap();
+        }
+        assert!(first.keeper.journal_names().1 > gone_at);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_journal_that_nobody_has_announced_is_found_within_a_minute() {
     let (fleet, [first, second]) = fleet_of(["g0", "g1"]).await;
     second.kill();
