@@ -40,6 +40,8 @@ struct Me {
     scope: Option<String>,
     cluster: Option<String>,
     namespaces: Vec<String>,
+    /// For commands that reach no cluster.
+    program: String,
     command_prefix: String,
     kubectl_prefix: String,
     #[serde(flatten)]
@@ -89,6 +91,7 @@ async fn me(Asking(caller): Asking, Query(query): Query<MeQuery>) -> Answer<Me> 
         scope: caller.scope(),
         cluster: caller.cluster().map(str::to_owned),
         namespaces,
+        program: caller.program().to_owned(),
         command_prefix: caller.command_prefix().to_owned(),
         kubectl_prefix: caller.kubectl_prefix().to_owned(),
         access,

@@ -36,6 +36,7 @@ export interface Me {
   scope: string | null;
   cluster: string | null;
   namespaces: string[];
+  program: string;
   commandPrefix: string;
   kubectlPrefix: string;
   /** This and the next two come with `?namespace=`. */

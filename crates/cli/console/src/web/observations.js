@@ -126,7 +126,7 @@ const drawNoRows = ({ listing, found, lacksIngestors }, { namespace, me }) =>
         null,
         'An Ingestor with a mapping creates them. This prints one for Falco, and likewise for trivy or kyverno:',
       ),
-      h(Command, { text: `${me.commandPrefix} init falco -n ${namespace}` }),
+      h(Command, { text: `${me.program} init falco -n ${namespace}` }),
     ],
   );
 
