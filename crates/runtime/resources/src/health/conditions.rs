@@ -13,7 +13,7 @@ use serde::Deserialize;
 use api::{
     destination::{DestinationReason, Refusals},
     ingestor::{
-        Auth, Counters, DEAD_LETTERS_EVICTED, DETAILS_TRUNCATED, ForwardTotals, HOOK_HEALTHY,
+        Auth, DEAD_LETTERS_EVICTED, DETAILS_TRUNCATED, ForwardTotals, HOOK_HEALTHY,
         RefusedRequests, UNSIGNED_BODY_WARNING, dead_letters_advice, history_reasons, hook_reasons,
         placement_conditions::{DESTINATION_DOWN, FAILING_OVER, REGIONS_AGREE},
     },
@@ -80,8 +80,6 @@ pub struct ObjectSummary {
     /// The object's `namespace/name`.
     pub name: String,
     pub is_enabled: bool,
-    /// Counts of its status in words, such as `350 accepted, 348 sent`.
-    pub activity: String,
     pub problem: Option<ObjectProblem>,
 }
 
@@ -171,14 +169,9 @@ struct Status {
     refused_requests: Vec<RefusedRequests>,
     last_event_time: Option<Timestamp>,
     forwarded: Option<ForwardTotals>,
-    counters: Option<Counters>,
-    dead_lettered: Option<i64>,
     unhandled_dead_letters: Option<i64>,
     destinations: Vec<HinderedEntry>,
-    orphaned_backlog: Option<i64>,
     orphaned_dead_letters: Option<i64>,
-    sent: Option<i64>,
-    to: Option<String>,
     unscanned: Option<api::ingestor::Unscanned>,
 }
 
@@ -316,31 +309,10 @@ impl Object {
     }
 
     pub(super) fn summary(&self, kind: &str, now: Millis) -> ObjectSummary {
-        let status = &self.status;
-        let (counters, forwarded) = (status.counters, status.forwarded);
-        let count = |count: Option<i64>, word| Some(format!("{} {word}", count?));
-        let above_zero = |number: Option<i64>, word| count(number.filter(|it| *it > 0), word);
-        let all_and_unprocessed = status.dead_lettered.zip(counters);
-        let given_up = all_and_unprocessed.map(|(all, counters)| all - counters.dead_lettered);
-        let activity = [
-            count(counters.map(|it| it.accepted), "accepted"),
-            above_zero(counters.map(|it| it.observed), "observed"),
-            above_zero(counters.map(|it| it.dead_lettered), "not processed"),
-            count(forwarded.map(|it| it.sent).or(status.sent), "sent"),
-            above_zero(forwarded.map(|it| it.backlog), "waiting"),
-            above_zero(status.orphaned_backlog, "of deleted Ingestors waiting"),
-            above_zero(given_up, "given up"),
-            status.to.as_ref().map(|to| format!("to {}", clip(to))),
-        ];
         ObjectSummary {
             kind: kind.to_owned(),
             name: format!("{}/{}", self.metadata.namespace, self.metadata.name),
             is_enabled: self.spec.enabled != Some(false),
-            activity: activity
-                .into_iter()
-                .flatten()
-                .collect::<Vec<_>>()
-                .join(", "),
             problem: self.problem(kind, now),
         }
     }
