@@ -164,6 +164,23 @@ const dropsRowsThatAreForbidden = async page => {
 };
 
 /** @type {Step} */
+const closesWhatIsOpen = async page => {
+  await visit(page, '/n/shop/destinations/billing');
+  await page.getByRole('article').getByRole('button', { name: 'Suspend' }).click();
+  await page.getByRole('dialog').waitFor();
+  await page.keyboard.press('Escape');
+  await page.locator('dialog').waitFor({ state: 'detached' });
+  await page.getByRole('article').waitFor();
+  await page.keyboard.press('Escape');
+  await page.getByRole('article').waitFor({ state: 'detached' });
+
+  await page.getByRole('button', { name: 'Suspend' }).click();
+  await page.getByRole('dialog').waitFor();
+  await page.goBack();
+  await page.locator('dialog').waitFor({ state: 'detached' });
+};
+
+/** @type {Step} */
 const explainsAMissingView = async (page, shop) => {
   await open(page, await shop.ui(), '/n/typo/events');
   await page.getByRole('heading', { name: 'This view isn’t available' }).waitFor();
@@ -237,6 +254,7 @@ await Shop.run(
         keepsFocusAndSelection,
         marksStaleRowsAndRecovers,
         dropsRowsThatAreForbidden,
+        closesWhatIsOpen,
         explainsAMissingView,
         explainsAnEmptyFirstPage,
         restsWhileHiddenAndAfterALogin,

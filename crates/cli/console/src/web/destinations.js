@@ -1,8 +1,9 @@
 // The overview's open Destination, and its list of those that stand under no Ingestor.
 
-import { link, opened } from './address.js';
+import { go, link, opened } from './address.js';
 import { Facts, Notice, Prose } from './components.js';
 import { number, shortTime } from './format.js';
+import { asksToClose } from './panel.js';
 import { StateBadge } from './problems.js';
 import { SuspendButton } from './suspend.js';
 import { table } from './table.js';
@@ -69,8 +70,16 @@ export class OpenDestination extends Component {
   /** @type {import('./vendor/preact.js').RefObject<HTMLElement | null>} */
   #card = createRef();
 
+  /** @param {KeyboardEvent} event */
+  #closeOnEscape = event => asksToClose(event) && go(opened(''));
+
   componentDidMount() {
+    addEventListener('keydown', this.#closeOnEscape);
     this.#card.current?.focus();
+  }
+
+  componentWillUnmount() {
+    removeEventListener('keydown', this.#closeOnEscape);
   }
 
   render() {

@@ -57,6 +57,9 @@ const region = () => /** @type {HTMLElement} */ (document.getElementById('dialog
 
 export const closeDialog = () => render(null, region());
 
+/** Closes any dialog as Escape does, so that its owner hears of it. */
+export const dismissDialog = () => document.querySelector('dialog')?.close();
+
 /**
  * Draws a `Dialog`, or a component around one, outside the view. So it stays when a refresh removes its row.
  * @param {Children} dialog Its `onClose` is `closeDialog`.

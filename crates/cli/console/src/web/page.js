@@ -2,7 +2,7 @@
 
 import { place, watchAddress } from './address.js';
 import { Button, Icon, Notice, Prose } from './components.js';
-import { closeDialog } from './dialog.js';
+import { dismissDialog } from './dialog.js';
 import { sentence } from './format.js';
 import { Navigation } from './navigation.js';
 import { Failure, View } from './polled.js';
@@ -86,7 +86,10 @@ class Frame extends Component {
       this.#isHosted = me.kind === 'hosted';
       return me;
     },
-    () => this.setState({}),
+    () => {
+      if (!this.#me.answer) dismissDialog();
+      this.setState({});
+    },
   );
 
   #followAddress = () => {
@@ -94,7 +97,7 @@ class Frame extends Component {
     const { view, namespace } = place();
     if (namespace !== this.#described) void this.#me.ask();
     if (this.#entered !== `${view}/${namespace}`) {
-      closeDialog();
+      dismissDialog();
       scrollTo(0, 0);
     }
     this.#entered = `${view}/${namespace}`;
@@ -105,6 +108,8 @@ class Frame extends Component {
   componentDidMount() {
     this.#entered = `${place().view}/${place().namespace}`;
     watchAddress(this.#followAddress);
+    // A question is about the list behind it, which Back and Forward replace.
+    addEventListener('popstate', dismissDialog);
     this.#me.start();
   }
 

@@ -6,6 +6,10 @@ import { Component, classes, createRef, h } from './ui.js';
 
 /** @import { Children } from './ui.js' */
 
+/** @param {KeyboardEvent} event An Escape that a dialog or a field takes doesn't count. */
+export const asksToClose = event =>
+  event.key === 'Escape' && !event.defaultPrevented && !document.querySelector('dialog[open]');
+
 /**
  * Puts a list and its panel side by side. Where the panel replaces the list, it also hides the view's `.filters`.
  * @param {{ panel?: Children, children?: Children }} props
@@ -36,10 +40,7 @@ export class Panel extends Component {
   }
 
   /** @param {KeyboardEvent} event */
-  #closeOnEscape = event => {
-    const isForOthers = event.defaultPrevented || document.querySelector('dialog[open]');
-    if (event.key === 'Escape' && !isForOthers) go(this.#closed);
-  };
+  #closeOnEscape = event => asksToClose(event) && go(this.#closed);
 
   componentDidMount() {
     addEventListener('keydown', this.#closeOnEscape);
