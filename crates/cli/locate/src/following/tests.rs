@@ -1,5 +1,10 @@
 //! Follows simulated gateways in paused time.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "tokio's paused time is the clock of these tests"
+)]
+
 use std::{collections::BTreeMap, io};
 
 use http::{Method, Request, Response};

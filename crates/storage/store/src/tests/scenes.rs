@@ -506,7 +506,7 @@ async fn the_names_of_journals_count_as_complete_only_once_they_have_a_newcomers
             fleet.run(Duration::from_millis(50)).await.unwrap();
         }
         newcomer.kill();
-        let gone_at = Some(tokio::time::Instant::now().into_std());
+        let gone_at = Some(fleet.store.clock.instant());
         for _ in 0..20 {
             let (names, complete_at) = first.keeper.journal_names();
             assert!(complete_at <= gone_at || names.contains(&"g1".to_owned()));
