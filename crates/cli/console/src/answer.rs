@@ -23,6 +23,7 @@ use crate::{
 use base::Millis;
 use command::{Exit, Failure};
 use locate::following;
+use operate::verbs::lookup::AmbiguousId;
 use ops::kube::failure::Failure as ApiFailure;
 
 /// Shortest pause before a view asks again.
@@ -177,7 +178,13 @@ impl From<Failure> for ApiError {
             (_, Some(409)) => StatusCode::CONFLICT,
             (Some(following::Error::Unreachable(_)) | None, _) => StatusCode::BAD_GATEWAY,
         };
-        Self::new(status, failure.in_one_line())
+        let detail = match failure.find() {
+            Some(AmbiguousId { id, .. }) => {
+                format!("several events have the id {id}: choose an Ingestor, or one of their rows")
+            }
+            None => failure.in_one_line(),
+        };
+        Self::new(status, detail)
     }
 }
 

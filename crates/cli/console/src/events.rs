@@ -141,7 +141,7 @@ async fn show(
     let mut rows = Rows::open(&caller, namespace, &filter).await?;
     let (acceptances, why_not_found) = match Box::pin(rows.finder.describe(id, extent)).await? {
         Found::Event(acceptances) => (acceptances, None),
-        Found::Nothing(why) => (Vec::new(), Some(why.in_one_line())),
+        Found::Nothing(why) => (Vec::new(), Some(ApiError::from(why).detail)),
     };
     let acceptances = acceptances.into_iter().map(|it| Details::new(&rows, it));
     let event = Event {

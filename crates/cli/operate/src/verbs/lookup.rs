@@ -37,6 +37,14 @@ pub enum Found<T> {
     Nothing(Failure),
 }
 
+/// Several events have an id.
+#[derive(Debug, thiserror::Error)]
+#[error("several events have the id {id}: add --ingestor, or use one of these ids\n{table}")]
+pub struct AmbiguousId {
+    pub id: String,
+    table: String,
+}
+
 /// An event, as one journal has accepted it at one time.
 #[derive(Debug)]
 pub struct Acceptance {
@@ -146,11 +154,8 @@ impl Finder {
                 ]
             });
             let table = table(["ID", "INGESTOR", "EVENT", "ACCEPTED"], rows);
-            let advice = "add --ingestor, or use one of these ids";
-            return nothing(format!(
-                "several events have the id {id}: {advice}\n{}",
-                table.trim_end()
-            ));
+            let (id, table) = (id.to_owned(), table.trim_end().to_owned());
+            return Ok(Found::Nothing(AmbiguousId { id, table }.into()));
         }
         let (mut events, mut query) = (MergedEvents::default(), Query::default());
         query.selection.ingestor.clone_from(&first.ingestor);
