@@ -55,7 +55,9 @@ fn teams_reach_every_gateway_that_the_autoscaler_may_add() {
     assert_eq!(names["data"]["furtherPods"], pods[3..].join(","));
     let role = find(&text, "Role", "zen-fabric-teams").unwrap();
     let ports = pods.map(|pod| format!("https:{pod}:8087"));
-    assert_eq!(role["rules"][1]["resourceNames"], Value::from_iter(ports));
+    let mut rules = role["rules"].as_array().unwrap().iter();
+    let proxy = rules.find(|it| it["resources"][0] == "pods/proxy").unwrap();
+    assert_eq!(proxy["resourceNames"], Value::from_iter(ports));
 }
 
 #[test]
