@@ -193,11 +193,13 @@ async fn full_journal_is_not_ready() {
     let mut gateway = installation.gateway(flags, &[]);
     let url = gateway.sample_url().await;
     let mut sent = 0;
-    while send(&url, &secret, &format!("id-{sent}"), 15_000).await == Some(202) {
-        sent += 1;
-        assert!(sent < 200, "2 MiB hold no 200 events of 15 kB");
-    }
+    // On a busy machine, a request can also fail while there is still room.
     let readiness = found("it says that its journal is full", async || {
+        while send(&url, &secret, &format!("id-{sent}"), 15_000).await == Some(202) {
+            sent += 1;
+            assert!(sent < 200, "2 MiB hold no 200 events of 15 kB");
+        }
+
         let answer = gateway.ask("/readyz?verbose").await;
         (answer.status == 503).then(|| answer.text())
     })
