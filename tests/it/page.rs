@@ -67,7 +67,7 @@ fn every_view_fits_a_phone_a_laptop_and_a_large_screen() {
 }
 
 #[test]
-#[ignore = "needs npm and chromium: make test-ignored"]
+#[ignore = "needs npm and chromium: make test-long"]
 fn a_team_finds_its_events_and_reads_what_became_of_them() {
     run_in_browser("events.mjs", env!("CARGO_BIN_EXE_zen-fabric"));
 }
