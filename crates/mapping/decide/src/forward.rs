@@ -27,7 +27,7 @@ pub use self::{
         has_looped, header, is_own, is_removed, is_resent, is_reserved, mark_resent, received_at,
         webhook_id,
     },
-    selection::{WITHHELD_HEADER, is_withheld, release, when_advice},
+    selection::{WITHHELD_HEADER, is_switched_off, is_withheld, release, when_advice},
     shared::{SharedEvent, SharingCondition, SharingFilter, TeamVariable},
     stored_policy::StoredPolicy,
 };

@@ -26,6 +26,7 @@ use decide::{
     pipeline::WHOLE,
 };
 use journal::AppendError;
+use reports::facts::IngestorState;
 
 /// Number of waiting events above which a queue gets no more from the history, so that Ctrl-C stops a resend soon.
 const MAX_BACKLOG: u64 = 1_000;
@@ -76,14 +77,9 @@ impl History {
             max_events: MAX_EVENTS,
             max_bytes: usize::try_from(quarter_share).unwrap_or(usize::MAX),
         };
+        let source = request.from.as_ref().unwrap_or(&request.to);
         let found = self
-            .select(
-                scope,
-                &ingestor,
-                &request.selection,
-                Some(&request.to),
-                step,
-            )
+            .select(scope, &ingestor, &request.selection, Some(source), step)
             .await?;
         if let unsearched @ 1.. = found.progress.unsearched {
             let name = &request.selection.ingestor;
@@ -99,7 +95,9 @@ impl History {
         let resent = copies
             .iter()
             .map(|it| (&request.selection.ingestor, &it.event_id));
-        Access::before_change(user, "resend").log(&resent.collect());
+        Access::before_change(user, "resend")
+            .sending_to(&request.to)
+            .log(&resent.collect());
         let remarks: Vec<_> = copies.iter().filter_map(|it| self.remark_on(it)).collect();
         match self.gateway.journal.append(&group, None).await {
             Ok(_) => {
@@ -172,6 +170,8 @@ impl History {
             &request.to,
         );
         let loading = || Refusal::Unavailable(format!("the gateway is loading {name}: try again"));
+        let state = self.gateway.ingestors.facts(uid).unwrap_or_default();
+        check_other_receiver(request, &state)?;
         if to == OBSERVATIONS {
             let stored = journal.spec_in_force(uid).ok_or_else(loading)?;
             let spec: DecisionSpec =
@@ -185,7 +185,6 @@ impl History {
             };
             return Err(Refusal::Invalid(format!("{name} {fault}")));
         }
-        let state = self.gateway.ingestors.facts(uid).unwrap_or_default();
         let names: Vec<_> = state.entries().map(|entry| &*entry.name).collect();
         if !names.contains(&&**to) {
             let others = names.iter().map(|other| format!(", or choose {other}"));
@@ -197,7 +196,11 @@ impl History {
         let stored = journal
             .spec_in_force(&uid.forward_queue(to))
             .ok_or_else(loading)?;
-        let queue = CompiledQueue::from_stored(&stored.text).ok_or_else(loading)?;
+        let mut queue = CompiledQueue::from_stored(&stored.text).ok_or_else(loading)?;
+        let when = queue.spec().forward.when.as_deref();
+        if request.from.is_some() && when.is_some_and(forward::is_switched_off) {
+            queue = queue.unfiltered();
+        }
         Ok(Target::Destination(Box::new(queue)))
     }
 
@@ -214,6 +217,25 @@ impl History {
         let half_used = "half of the Ingestor's share of the journal is used";
         (share.used > share.limit / 2).then(|| half_used.to_owned())
     }
+}
+
+/// Refuses a request with `from` whose `to` can't stand in for that Destination.
+fn check_other_receiver(request: &ResendRequest, state: &IngestorState) -> Result<(), Refusal> {
+    let (Some(from), to) = (&request.from, &request.to) else {
+        return Ok(());
+    };
+    let fault = if from == to {
+        "it is the same Destination: name another"
+    } else if to == OBSERVATIONS {
+        "that is no Destination: name an entry of spec.output.destinations"
+    } else if is_shared(state, to) || request.subscriber.is_some() {
+        "subscribers would get them: name a Destination without subscribers"
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::Invalid(format!(
+        "cannot resend the events of {from} to {to}, since {fault}"
+    )))
 }
 
 impl Target {

@@ -69,6 +69,8 @@ pub struct Access<'a> {
     pub status: Option<u16>,
     /// True if the user has got bodies and headers, and not only a list.
     pub payloads: bool,
+    /// The Destination that gets the events.
+    pub to: Option<&'a str>,
 }
 
 impl<'a> Access<'a> {
@@ -79,6 +81,7 @@ impl<'a> Access<'a> {
             route,
             status: None,
             payloads: false,
+            to: None,
         }
     }
 
@@ -89,12 +92,21 @@ impl<'a> Access<'a> {
             route,
             status: Some(status),
             payloads: false,
+            to: None,
         }
     }
 
     #[must_use]
     pub const fn with_payloads(self, payloads: bool) -> Self {
         Self { payloads, ..self }
+    }
+
+    #[must_use]
+    pub const fn sending_to(self, destination: &'a str) -> Self {
+        Self {
+            to: Some(destination),
+            ..self
+        }
     }
 
     pub fn log(&self, refs: &Refs) {
@@ -117,12 +129,13 @@ impl<'a> Access<'a> {
             route,
             status,
             payloads,
+            to,
         } = *self;
         let payloads = payloads.then_some(true);
         info!(
             target: AUDIT_TARGET,
             user,
-            namespace, ingestor, route, events, status, payloads, refs, "access to events"
+            namespace, ingestor, route, to, events, status, payloads, refs, "access to events"
         );
     }
 }

@@ -36,7 +36,7 @@ pub struct Selection {
     pub contains: Option<String>,
     /// Ids as `log/position`. Those of other gateways choose nothing. Empty: any.
     pub ids: Vec<String>,
-    /// Outcome of any delivery; in a resend, of that to its target.
+    /// Outcome of any delivery; in a resend, of that to its `from`, or else to its `to`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outcome: Option<Outcome>,
     /// The sender's name for the kind of event.
@@ -80,6 +80,9 @@ pub struct ResendRequest {
     pub cursor: Option<u64>,
     /// Name of an entry of the Ingestor's `output.destinations`, or [`OBSERVATIONS`].
     pub to: String,
+    /// Name of another Destination than `to`, whose deliveries choose the events, and stay as they are.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from: Option<String>,
     /// Name of the run, from which the events get new ids. Absent: they keep their first ones.
     pub run: Option<String>,
     pub dry_run: bool,

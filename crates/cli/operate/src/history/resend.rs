@@ -62,6 +62,7 @@ pub(super) async fn resend(
         selection,
         cursor: None,
         to: to.to_owned(),
+        from: None,
         run: has_new_ids.then(|| args.run.clone().unwrap_or_else(random_run_name)),
         dry_run: args.dry_run,
         subscriber: None,

@@ -85,6 +85,12 @@ pub fn when_advice(when: &Program) -> Option<String> {
     ))
 }
 
+/// Returns whether an entry's `when` is exactly `false`. Such an entry gets only what `resend --to` sends it.
+#[must_use]
+pub fn is_switched_off(when: &str) -> bool {
+    when.trim() == "false"
+}
+
 pub(super) fn withhold(mut copy: Event) -> Event {
     copy.headers = copy.headers.with([(WITHHELD_HEADER, "true")]);
     copy
