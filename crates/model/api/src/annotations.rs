@@ -52,6 +52,12 @@ pub const FORMER_VALUES: &str = "zen.io/former-values";
 pub const RULE_LABEL: &str = "zen.io/rule";
 /// Annotation on a Job that a rule has started: name of the Observation for which it runs.
 pub const OBSERVATION: &str = "zen.io/observation";
+/// Label on a Job of a rule with `debounce`: a hash of its key.
+pub const KEY_LABEL: &str = "zen.io/key";
+/// Label on a Job of a rule with `debounce`: a hash of the expression that gave its key.
+pub const KEYED_BY_LABEL: &str = "zen.io/keyed-by";
+/// Annotation on a Job of a rule with `debounce`: number of Observations that it stands for beside its own.
+pub const SUPERSEDES: &str = "zen.io/supersedes";
 
 /// Label on an Observation: the event's source, usually the Ingestor's name.
 pub const SOURCE_LABEL: &str = "zen.io/source";
@@ -63,3 +69,10 @@ pub const ALERT_LABEL: &str = "zen.io/alert";
 pub const ALERT_ID_LABEL: &str = "zen.io/alert-id";
 /// Label on a finding, with the value `true`: it has ended.
 pub const ABSENT_LABEL: &str = "zen.io/absent";
+
+/// Returns the position and the index in a value of [`RECORD`], which order the Observations of one moment.
+#[must_use]
+pub fn record_numbers(record: &str) -> Option<(u64, u32)> {
+    let mut numbers = record.split('/').skip(1);
+    Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
+}

@@ -1,5 +1,7 @@
 //! Defines the kind `RemediationRule`, which selects Observations and describes the remediations or Jobs for them.
 
+pub mod debounce;
+
 use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -7,6 +9,7 @@ use kube::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use self::debounce::{Debounce, MAX_WAITING_KEYS, WaitingObservation};
 use super::{
     Owner,
     ingestor::Followed,
@@ -173,6 +176,9 @@ pub struct RunJob {
     #[serde(default = "default_at_once")]
     #[schemars(range(min = 1, max = 1_000))]
     pub at_once: u32,
+    /// Starts one Job for a burst of Observations with the same key: that of the newest, once the key's previous Job has ended. Absent: each Observation starts a Job.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub debounce: Option<Debounce>,
 }
 
 impl Default for RunJob {
@@ -180,6 +186,7 @@ impl Default for RunJob {
         Self {
             env: BTreeMap::default(),
             at_once: default_at_once(),
+            debounce: None,
         }
     }
 }
@@ -276,11 +283,19 @@ pub struct RemediationRuleStatus {
     #[serde(default)]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub made: i64,
-    /// Number of Observations for which the rule created nothing, because the object has a remediation already, or because the rule gave them up (`missed`).
+    /// Number of Observations for which the rule created nothing, because the object has a remediation already, because a newer one took their place (`superseded`), or because the rule gave them up (`missed`).
     #[serde(default)]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub passed_over: i64,
-    /// Number of Observations that the rule gave up: they waited for a day, found an automatic rule full, still waited when the rule became automatic, or came in a trial of `dev`. They also count in `passedOver`.
+    /// Number of Observations that started no Job, because `debounce` chose a newer one with the same key. They also count in `passedOver`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = SAFE_INTEGER))]
+    pub superseded: Option<i64>,
+    /// With `debounce`, the Observation of each key whose Job has yet to start. At 256 keys, the rule reads no further until one has left.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = MAX_WAITING_KEYS))]
+    pub waiting: Vec<WaitingObservation>,
+    /// Number of Observations that the rule gave up: they waited for a day, were deleted during `debounce`, found an automatic rule full, still waited when the rule became automatic, or came in a trial of `dev`. They also count in `passedOver`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = SAFE_INTEGER))]
     pub missed: Option<i64>,

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use crate::observations::{Aging, Observations, time};
 use api::{
     Observation,
-    annotations::{ALERT_ID_LABEL, ALERT_LABEL, AUDIENCE, RECEIVED_AT, RECORD},
+    annotations::{ALERT_ID_LABEL, ALERT_LABEL, AUDIENCE, RECEIVED_AT, RECORD, record_numbers},
     observation::{Lifecycle, State},
 };
 use base::Millis;
@@ -45,10 +45,7 @@ impl Rank {
         let annotation = |name| metadata.annotations.as_ref()?.get(name);
         let received = annotation(RECEIVED_AT).and_then(|it| it.parse::<Timestamp>().ok());
         let created = metadata.creation_timestamp.as_ref().map(|it| it.0);
-        let record = annotation(RECORD).and_then(|record| {
-            let mut numbers = record.split('/').skip(1);
-            Some((numbers.next()?.parse().ok()?, numbers.next()?.parse().ok()?))
-        });
+        let record = annotation(RECORD).and_then(|record| record_numbers(record));
         Self {
             accepted_at: Millis(received.or(created).map_or(0, Timestamp::as_millisecond)),
             record: record.unwrap_or_default(),

@@ -163,7 +163,7 @@ impl Remediator {
         let fields = format!("status.successful%21%3D{completions}");
         let mut count = 0;
         let count_job = |job: &Value| count += usize::from(!has_ended(job));
-        self.visit_jobs(rule, &fields, count_job).await?;
+        self.visit_jobs(rule, None, &fields, count_job).await?;
         Ok(count)
     }
 
@@ -175,21 +175,35 @@ impl Remediator {
         };
         let mut times = Vec::new();
         let add_time = |job: &Value| times.extend(created_at(job));
-        self.visit_jobs(rule, "", add_time).await?;
+        self.visit_jobs(rule, None, "", add_time).await?;
         Ok(times)
     }
 
-    /// Calls `visit` for each Job of a `RemediationRule` that the percent-encoded field selector `fields` selects.
+    /// Calls `visit` for each Job of a `RemediationRule` that the label selector `labels` selects.
+    pub async fn visit_labelled_jobs(
+        &self,
+        rule: &str,
+        labels: &str,
+        visit: impl FnMut(&Value),
+    ) -> Result<(), Failure> {
+        self.visit_jobs(rule, Some(labels), "", visit).await
+    }
+
+    /// Calls `visit` for each Job of a `RemediationRule` that `labels` and the percent-encoded `fields` select.
     async fn visit_jobs(
         &self,
         rule: &str,
+        labels: Option<&str>,
         fields: &str,
         mut visit: impl FnMut(&Value),
     ) -> Result<(), Failure> {
         let collection = self.batch("jobs", "");
-        let label = RULE_LABEL.replace('/', "%2F");
-        let query =
-            format!("labelSelector={label}%3D{rule}&fieldSelector={fields}&limit={PAGE_SIZE}");
+        let labels = match labels {
+            Some(labels) => format!("{RULE_LABEL}={rule},{labels}"),
+            None => format!("{RULE_LABEL}={rule}"),
+        };
+        let labels: String = labels.bytes().map(call::percent).collect();
+        let query = format!("labelSelector={labels}&fieldSelector={fields}&limit={PAGE_SIZE}");
         let mut token = String::new();
         loop {
             let uri = format!("{}?{query}&continue={token}", collection.uri);
@@ -265,7 +279,8 @@ impl Remediator {
 }
 
 /// Returns whether a Job has succeeded or failed.
-fn has_ended(job: &Value) -> bool {
+#[must_use]
+pub fn has_ended(job: &Value) -> bool {
     let conditions = job.pointer("/status/conditions").and_then(Value::as_array);
     conditions.into_iter().flatten().any(|condition| {
         let field = |name: &str| condition.get(name).and_then(Value::as_str);

@@ -1,6 +1,7 @@
 //! Judges a remediation rule that is ready, but leaves Observations without an action.
 
 use super::{Condition, Level, Spec};
+use api::rule::debounce::PREVIOUS_JOB_RUNNING;
 
 /// Returns the level and the summary of the problem that a rule's condition reports although it is true.
 pub(super) fn judge(spec: &Spec, condition: &Condition) -> Option<(Level, &'static str)> {
@@ -18,6 +19,7 @@ pub(super) fn judge(spec: &Spec, condition: &Condition) -> Option<(Level, &'stat
         "InvalidTarget" | "NamespaceNotAllowed" | "Refused" | "TargetGone" => {
             Some((Level::Warning, "has skipped Observations"))
         }
+        PREVIOUS_JOB_RUNNING => Some((Level::Warning, "waits for a long-running Job")),
         "PartlyForbidden" => Some((
             Level::Warning,
             "may lack the permission for some or all objects",
@@ -39,6 +41,7 @@ mod tests {
             ("delete", "AsExpected", None),
             ("delete", "LimitReached", Some(Level::Failure)),
             ("run", "LimitReached", Some(Level::Warning)),
+            ("run", "PreviousJobRunning", Some(Level::Warning)),
             ("delete", "TargetGone", Some(Level::Warning)),
             ("delete", "NamespaceNotAllowed", Some(Level::Warning)),
         ] {
