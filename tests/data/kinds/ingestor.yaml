@@ -180,6 +180,42 @@ creates:
             rateLimit: { requestsPerSecond: 1000000, burst: 10000000 }
             idempotency: { header: X-Delivery, window: 168h, byContent: true }
             response: { status: 204 }
+  - name: split of a body that is the list
+    set: { spec: { source: { webhook: { split: {}, idempotency: { byContent: true } } } } }
+  - name: every field of split
+    set: { spec: { source: { webhook: { split: { at: /data/events, ignore: [a, b, c, d, e, f, g, h] }, idempotency: { byContent: true } } } } }
+  - name: split with a password
+    set: { spec: { source: { webhook: { split: {}, idempotency: { byContent: true }, auth: [{ basic: { secretRef: { name: a } } }] } } } }
+  - name: split at no pointer
+    set: { spec: { source: { webhook: { split: { at: events }, idempotency: { byContent: true } } } } }
+    refused: spec.source.webhook.split.at
+  - name: split that ignores nine members
+    set: { spec: { source: { webhook: { split: { ignore: [a, b, c, d, e, f, g, h, i] }, idempotency: { byContent: true } } } } }
+    refused: spec.source.webhook.split.ignore
+  - name: split without byContent
+    set: { spec: { source: { webhook: { split: {} } } } }
+    refused: spec.source.webhook.split
+    says: "set idempotency.byContent: true"
+  - name: split beside an id in the body
+    set: { spec: { source: { webhook: { split: {}, idempotency: { byContent: true, field: /0/id } } } } }
+    refused: spec.source.webhook.split
+    says: "split can't stand beside idempotency.field"
+  - name: split beside response.after
+    set: { spec: { output: { destinations: [{ name: ci }] }, source: { webhook: { split: {}, idempotency: { byContent: true }, response: { after: ci } } } } }
+    refused: spec.source.webhook.split
+    says: "split can't stand beside response.after"
+  - name: split beside placement
+    set: { spec: { placement: { regions: [eu] }, source: { webhook: { split: {}, idempotency: { byContent: true } } } } }
+    refused: spec.source.webhook.split
+    says: "split can't stand beside placement"
+  - name: split with a signature of some fields
+    set: { spec: { source: { webhook: { split: {}, idempotency: { byContent: true }, auth: [{ hmac: { secretRef: { name: a }, signatureField: /s, template: "{field:/a}", allowUnsignedBody: true } }] } } } }
+    refused: spec.source.webhook.split
+    says: "split can't stand beside allowUnsignedBody or sns"
+  - name: split with a signature of a checksum
+    set: { spec: { source: { webhook: { split: {}, idempotency: { byContent: true }, auth: [{ paypal: { webhookId: HOOK1, allowUnsignedBody: true } }] } } } }
+    refused: spec.source.webhook.split
+    says: "split can't stand beside allowUnsignedBody or sns"
   - name: a path with a slash
     set: { spec: { source: { webhook: { path: a/b } } } }
     refused: spec.source.webhook.path

@@ -56,15 +56,18 @@ pub fn headers_of_packed_body(headers: &HeaderMap) -> &'static [&'static str] {
     if !matches!(declared(headers), Ok(Some(_))) {
         return &[];
     }
-    &[
-        "content-encoding",
-        "content-length",
-        "content-digest",
-        "content-md5",
-        "digest",
-        "repr-digest",
-    ]
+    &HEADERS_ABOUT_BODY
 }
+
+/// Headers that are wrong for any other bytes than those that the sender sent.
+pub(crate) const HEADERS_ABOUT_BODY: [&str; 6] = [
+    "content-encoding",
+    "content-length",
+    "content-digest",
+    "content-md5",
+    "digest",
+    "repr-digest",
+];
 
 fn unsupported_problem() -> Problem {
     Kind::UnsupportedEncoding.because(format!(

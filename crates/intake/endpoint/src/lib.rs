@@ -15,6 +15,7 @@ pub mod prefer;
 pub mod problem;
 pub mod replay;
 pub mod routes;
+pub mod split;
 pub mod tenant;
 
 /// Maximum length of a request's path and query, in bytes.

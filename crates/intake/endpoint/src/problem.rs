@@ -463,7 +463,11 @@ mod tests {
         let page = std::fs::read_to_string(page).unwrap();
         let kinds = Kind::ALL.iter().map(|kind| kind.label());
         let refusals = Rejected::ALL.iter().map(|why| why.label());
-        for reason in kinds.chain(refusals).chain(["keys_away", "no_region"]) {
+        for reason in
+            kinds
+                .chain(refusals)
+                .chain(["keys_away", "no_region", crate::split::BATCH_TOO_LARGE])
+        {
             let word = format!("`{reason}`");
             assert!(
                 page.contains(&word),

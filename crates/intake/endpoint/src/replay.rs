@@ -180,6 +180,12 @@ pub fn with_body(ingestor: &IngestorUid, event_id: &str, payload: &PayloadDigest
     }
 }
 
+/// Returns the idempotency key for an event's id, `<source>/<id>`.
+pub(crate) fn key_of_event(ingestor: &IngestorUid, event_id: &str) -> Option<KeyHash> {
+    let (source, id) = event_id.split_once('/')?;
+    Some(key_for_id(ingestor, source, id))
+}
+
 /// Returns the idempotency key of `id`. `id_source` says where the id came from: a scheme, `header` or `content`.
 fn key_for_id(ingestor: &IngestorUid, id_source: &str, id: &str) -> KeyHash {
     digest_key(&[ingestor.0.as_bytes(), id_source.as_bytes(), id.as_bytes()])

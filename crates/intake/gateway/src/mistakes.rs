@@ -23,4 +23,6 @@ base::declare_mistakes! {
     CopyIgnoresSlowClock,
     IdleJournalTakesCopy,
     RefusalDiscardsEvent,
+    AnswersBeforeLastPart,
+    EnvelopeInEntryId,
 }

@@ -22,6 +22,7 @@ mod register;
 mod repeats;
 mod reply;
 mod source;
+mod split;
 mod subscription;
 mod truncated;
 mod unscanned;
@@ -70,11 +71,14 @@ pub use register::{
 pub use repeats::{DroppedRepeats, REPEAT_ID};
 pub use reply::{FALLBACK_BYTES, Fallback, Reply, ReplyResult};
 pub use source::Source;
+pub use split::Split;
 pub use subscription::{Subscription, subscription_reasons};
 pub use truncated::{DETAILS_TRUNCATED, Truncated};
 pub use unscanned::Unscanned;
 pub use waiting::{Missing, Waiting, missing};
-pub use webhook::{Handshake, Idempotency, Method, RateLimit, ResponseSpec, Webhook};
+pub use webhook::{
+    BODY_BYTES_OF_ALL_OUTPUTS, Handshake, Idempotency, Method, RateLimit, ResponseSpec, Webhook,
+};
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::CustomResource;
@@ -173,6 +177,9 @@ fn output_count() -> String {
     validation = Rule::new(format!("!{HAS_AFTER} || !has(self.spec.placement)"))
         .message("after can't stand beside placement: another region may store the event, and answers at once")
         .field_path(".spec.source.webhook.response.after"),
+    validation = Rule::new("!has(self.spec.placement) || !has(self.spec.source.webhook) || !has(self.spec.source.webhook.split)")
+        .message(split::BESIDE_PLACEMENT)
+        .field_path(".spec.source.webhook.split"),
     validation = Rule::new(format!("!{HAS_FAILOVER} || ({DESTINATION_COUNT} > 0 && self.spec.output.destinations.exists(entry, entry.name == self.spec.placement.failover.destination))"))
         .message("must be the name of an entry of output.destinations")
         .field_path(".spec.placement.failover.destination"),

@@ -148,6 +148,12 @@ pub struct RingHead {
     pub accepted_at: ::core::option::Option<i64>,
     #[prost(bytes = "bytes", tag = "9")]
     pub digest: ::prost::bytes::Bytes,
+    /// Set in the first head of Ring.Keep for a batch: so many more of its parts follow in the same call, each with
+    /// its own head. Their bodies, queries and packed headers have so many bytes.
+    #[prost(uint32, tag = "10")]
+    pub siblings: u32,
+    #[prost(uint32, tag = "11")]
+    pub sibling_bytes: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Header {

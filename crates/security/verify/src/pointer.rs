@@ -49,6 +49,15 @@ impl Pointer {
         read_all(body, &[self]).ok()?.pop()?
     }
 
+    /// Returns the field as it is written, whatever its type. `None`: it is missing or ambiguous.
+    #[must_use]
+    pub fn value_in<'j>(&self, document: &'j RawValue) -> Option<&'j RawValue> {
+        self.0.iter().try_fold(document, |parent, name| {
+            let (_, child) = children(parent.get(), &BTreeSet::from([name.as_str()]))?.pop()?;
+            Some(child)
+        })
+    }
+
     /// Sets the field, and creates the objects and lists on its path.
     pub(super) fn write(&self, document: &mut Value, text: &str) {
         let mut place = document;

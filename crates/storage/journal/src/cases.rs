@@ -24,6 +24,7 @@ mod ends;
 mod keys;
 mod letters;
 mod limits;
+mod lists;
 mod order;
 
 use std::{fmt, num::NonZeroU32, sync::Arc, time::Duration};
@@ -153,6 +154,9 @@ pub const CASES: &[(&str, Case)] = cases! {
         a_full_journal_refuses_and_recovers
         a_record_too_large_is_refused
         a_closed_journal_refuses;
+    lists:
+        a_list_adds_what_is_missing_in_its_order
+        a_list_ends_at_its_first_refusal;
     batches:
         events_of_a_source_are_known_when_they_come_again
         a_core_that_was_replaced_appends_nothing

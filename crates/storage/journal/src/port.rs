@@ -5,8 +5,8 @@ use std::{fmt, sync::Arc};
 use futures::future::BoxFuture;
 
 use crate::{
-    AppendError, Appending, CompressedBody, DeadLetter, EventOutcome, LetterSummary, Share,
-    SpecText, Stats, Subscription, SubscriptionError, Tally,
+    AppendError, Appended, Appending, CompressedBody, DeadLetter, EventOutcome, LetterSummary,
+    Share, SpecText, Stats, Subscription, SubscriptionError, Tally,
     batch::{Batch, BatchCounts, BatchError},
     changes::{ChangeSet, Cursor},
     forward::ForwardQueues,
@@ -49,6 +49,15 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
     /// Of two concurrent events with the same idempotency key, only one is stored. The other call waits until that one
     /// is durable, and then reports a repeated delivery.
     fn append(&self, group: &Group, compressed: Option<&CompressedBody>) -> Appending;
+
+    /// Stores groups as [`Log::append`] does, in their order, and begins none after a refusal. A repeated delivery is
+    /// no refusal, whatever its payload. Returns a result for each group that was begun.
+    ///
+    /// A crash or a refusal leaves the first groups. Appends of others wait while these are staged.
+    fn append_in_order(
+        &self,
+        groups: &[Group],
+    ) -> BoxFuture<'static, Vec<Result<Appended, AppendError>>>;
 
     /// Returns whether the journal compresses the bodies of copies, so that a [`CompressedBody`] saves it that work.
     fn compresses_bodies(&self) -> bool;

@@ -32,6 +32,7 @@ mod fan_out;
 mod format;
 pub mod history;
 mod id_files;
+mod in_order;
 mod index;
 mod memory;
 mod notes_file;

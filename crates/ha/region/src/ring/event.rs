@@ -120,7 +120,7 @@ impl RingEvent {
     }
 
     /// Returns the bytes that the event counts against the limit of those under way.
-    pub(super) fn size(&self) -> u32 {
+    pub fn size(&self) -> u32 {
         let compressed = self.compressed_body.as_ref();
         let bodies = self.event.body.len() + compressed.map_or(0, |it| it.lz4().len());
         let bytes = bodies + self.event.headers.packed_len() + CALL_OVERHEAD;

@@ -11,7 +11,7 @@ use crate::{
     challenge::DescribedChallenge,
     event_type::TypeSource,
     handshake::{self, ProviderQuirks},
-    replay,
+    replay, split,
 };
 use api::{
     Ingestor, duration,
@@ -60,6 +60,8 @@ pub struct Endpoint {
     id_field: Option<Pointer>,
     /// True if an id in the idempotency header is a duplicate with any body.
     pub(crate) body_may_change: bool,
+    /// Set if each entry of a batch becomes an event.
+    pub split: Option<split::Settings>,
     pub(crate) type_sources: Vec<TypeSource>,
     /// True if the sender gets 503 instead of 429 and 408.
     pub throttles_with_503: bool,
@@ -140,6 +142,8 @@ impl Endpoint {
                 .transpose()
                 .map_err(|why| invalid_field("idempotency.field", &why))?,
             body_may_change: webhook.idempotency.body_may_change,
+            split: split::Settings::of(&ingestor.spec, webhook)
+                .map_err(|why| invalid_field("split", &why))?,
             type_sources: type_sources.map(|text| TypeSource::parse(text)).collect(),
             throttles_with_503: webhook.response.throttle_with_503,
             has_empty_answers: webhook.response.empty_body,

@@ -10,15 +10,16 @@ use super::{
     recipes::{POINTER, POINTER_LENGTH},
     register::Register,
     reply::Reply,
+    split::{self, Split},
 };
 use crate::{
     duration,
     limits::{BODY_BYTES, LABEL, SUBDOMAIN},
-    schema::{DNS_LABEL, DNS_SUBDOMAIN, TOKEN, response_status, rule},
+    schema::{DNS_LABEL, DNS_SUBDOMAIN, TOKEN, response_status, rule, rule_at},
 };
 
 /// Limit for all copies of a body together. An event is stored once for each output, in one write of the journal.
-const BODY_BYTES_OF_ALL_OUTPUTS: u32 = 64 * 1_024 * 1_024;
+pub const BODY_BYTES_OF_ALL_OUTPUTS: u32 = 64 * 1_024 * 1_024;
 
 /// [`duration::PATTERN`], or less than ten seconds with a fraction or in milliseconds.
 const WAIT_PATTERN: &str = r"^(([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?|[0-9]\.[0-9]{1,3}s|[0-9]{1,4}ms|10000ms)$";
@@ -60,6 +61,22 @@ pub(super) const TYPE_SOURCE: &str = "^([-_A-Za-z0-9]+|(/([^/~{}]|~[01])+)+)$";
 ), rule(
     "!has(self.reply) || !has(self.response) || !has(self.response.emptyBody) || !self.response.emptyBody",
     "reply sends a body, which response.emptyBody forbids: remove one of the two",
+), rule_at(
+    ".split",
+    "!has(self.split) || (has(self.idempotency) && has(self.idempotency.byContent) && self.idempotency.byContent)",
+    split::NEEDS_BY_CONTENT,
+), rule_at(
+    ".split",
+    "!has(self.split) || !has(self.idempotency) || !has(self.idempotency.field)",
+    split::BESIDE_FIELD,
+), rule_at(
+    ".split",
+    "!has(self.split) || !has(self.response) || !has(self.response.after)",
+    split::BESIDE_AFTER,
+), rule_at(
+    ".split",
+    "!has(self.split) || !self.auth.exists(entry, has(entry.sns) || has(entry.paypal) || (has(entry.hmac) && has(entry.hmac.allowUnsignedBody) && entry.hmac.allowUnsignedBody) || (has(entry.publicKey) && has(entry.publicKey.allowUnsignedBody) && entry.publicKey.allowUnsignedBody))",
+    split::BESIDE_PARTIAL_SIGNATURE,
 )]))]
 pub struct Webhook {
     /// The last part of the URL, a DNS label; default: the Ingestor's name.
@@ -109,6 +126,9 @@ pub struct Webhook {
     /// How the gateway detects duplicate deliveries.
     #[serde(default)]
     pub idempotency: Idempotency,
+    /// Makes an event of each entry of a batch: the request's body with the other entries cut out. `{}` if the body is the list. It needs `idempotency.byContent`. A batch may have 10,000 entries, each of which counts against `rateLimit`. Absent: a request is one event.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub split: Option<Split>,
     /// Where the sender names an event's type, which the history and the web UI show: headers, such as `X-Topic`, or JSON pointers into the body or form, such as `/event/type`. The first with a value counts. Default: well-known headers, then `/type`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
@@ -135,13 +155,19 @@ pub struct Webhook {
 }
 
 impl IngestorSpec {
+    /// Returns for how many outputs a journal stores the body of an event.
+    #[must_use]
+    pub fn output_count(&self) -> usize {
+        self.output.destinations.len()
+            + usize::from(self.makes_observations())
+            + usize::from(self.output.keep_for.is_some())
+    }
+
     /// Returns the limit that applies in place of `maxBodyBytes`, if the outputs leave less room than that.
     #[must_use]
     pub fn lowered_body_limit(&self) -> Option<u32> {
-        let outputs = self.output.destinations.len()
-            + usize::from(self.makes_observations())
-            + usize::from(self.output.keep_for.is_some());
-        let limit = BODY_BYTES_OF_ALL_OUTPUTS.checked_div(u32::try_from(outputs).ok()?)?;
+        let outputs = u32::try_from(self.output_count()).ok()?;
+        let limit = BODY_BYTES_OF_ALL_OUTPUTS.checked_div(outputs)?;
         (limit < self.source.webhook.as_ref()?.max_body_bytes).then_some(limit)
     }
 }
@@ -157,6 +183,7 @@ impl Default for Webhook {
             auth: Vec::new(),
             rate_limit: RateLimit::default(),
             idempotency: Idempotency::default(),
+            split: None,
             event_type_from: Vec::new(),
             response: ResponseSpec::default(),
             reply: None,

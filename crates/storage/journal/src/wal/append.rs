@@ -60,7 +60,7 @@ impl Engine {
     /// Waits until an encoded event is durable, or turns out to be a duplicate delivery (`Replayed`). `attempt` is the
     /// result of the caller's attempt to add the event to the next group commit. If that commit is full or writes the
     /// same idempotency key, this function waits for it and tries again.
-    async fn finish_append(
+    pub(super) async fn finish_append(
         &self,
         group: &EncodedGroup,
         mut attempt: StageResult,

@@ -42,6 +42,13 @@ impl Log for Wal {
         self.engine.append(group, compressed)
     }
 
+    fn append_in_order(
+        &self,
+        groups: &[Group],
+    ) -> BoxFuture<'static, Vec<Result<Appended, AppendError>>> {
+        self.engine.append_in_order(groups)
+    }
+
     fn compresses_bodies(&self) -> bool {
         self.engine.compresses_bodies
     }
