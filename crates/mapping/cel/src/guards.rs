@@ -8,6 +8,9 @@ use super::{
     value::Value,
 };
 
+/// The name that a list's first entry has in a path. A batch of one has no other entry.
+const FIRST_ENTRY: &str = "[0]";
+
 /// A read by fixed names, such as `body.a.b`, that fails if one of its fields is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnguardedRead {
@@ -65,7 +68,9 @@ impl<'a> Access<'a> {
             | Kind::Has { operand, field } => (&**operand, &**field),
             Kind::Index(pair) | Kind::OptIndex(pair) => {
                 let [operand, key] = &**pair;
-                (operand, constant_text(key)?)
+                let is_first = matches!(key.kind, Kind::Const(Value::Int(0)));
+                let name = constant_text(key).or(is_first.then_some(FIRST_ENTRY))?;
+                (operand, name)
             }
             _ => return None,
         };
@@ -153,6 +158,7 @@ fn write_path(path: &[&str], required: usize) -> String {
                 .all(|it| it.is_ascii_alphanumeric() || it == '_');
         match index {
             0 => (*name).to_owned(),
+            _ if *name == FIRST_ENTRY => format!("[{mark}0]"),
             _ if is_identifier => format!(".{mark}{name}"),
             _ => format!("[{mark}'{}']", name.escape_default()),
         }
@@ -173,7 +179,7 @@ mod tests {
     #[test]
     fn the_offered_form_is_guarded_and_fails_on_no_missing_field() {
         let mut inputs = Inputs::default();
-        let body = from_json(r#"{"id":{}}"#, DEPTH, 10).unwrap();
+        let body = from_json(r#"{"id":{},"list":[]}"#, DEPTH, 10).unwrap();
         inputs.set(Variable::Body, body);
         for (template, read, guarded) in [
             ("# == 'x'", "body.a.b", "body.?a.?b.orValue('')"),
@@ -183,6 +189,12 @@ mod tests {
             ("#", "has(body.a.b)", "body.?a.?b.hasValue()"),
             ("#.orValue(false)", "body.a.?b", "body.?a.?b"),
             ("# in ['x']", "body['a-b']", "body[?'a-b'].orValue('')"),
+            ("# == 'x'", "body.a[0].b", "body.?a[?0].?b.orValue('')"),
+            (
+                "# == 'x'",
+                "body.list[0].b",
+                "body.?list[?0].?b.orValue('')",
+            ),
             ("#.startsWith('x')", "body.a", "body.?a.orValue('')"),
             ("#.exists(it, it.b)", "body.a", "body.?a.orValue([])"),
         ] {
@@ -210,5 +222,6 @@ mod tests {
             advice("has(body.a) && body.a.b == 1"),
             ["body.a.?b.orValue(0)"]
         );
+        assert_eq!(advice("body[0].a == 1"), ["body[?0].?a.orValue(0)"]);
     }
 }
