@@ -24,6 +24,7 @@ mod senders;
 mod shaped;
 mod shared;
 mod traced;
+mod turns;
 mod visibility;
 mod withheld;
 

@@ -29,8 +29,13 @@ const CLOCK_SET_BACK: Duration = Duration::from_secs(10);
 #[must_use]
 pub fn lane_of(copy: &Event) -> u16 {
     let key = header(copy, KEY_HEADER).or_else(|| header(copy, WEBHOOK_ID_HEADER));
-    let [high, low, ..] = <[u8; 32]>::from(Sha256::digest(key.unwrap_or_default()));
-    u16::from_be_bytes([high, low]) >> (u16::BITS - LANES.ilog2())
+    hash_of(key.unwrap_or_default()) >> (u16::BITS - LANES.ilog2())
+}
+
+/// Returns the first 16 bits of a key's SHA-256.
+pub(crate) fn hash_of(key: &str) -> u16 {
+    let [high, low, ..] = <[u8; 32]>::from(Sha256::digest(key));
+    u16::from_be_bytes([high, low])
 }
 
 /// An event as the journal's index has it.

@@ -13,6 +13,7 @@ mod paced;
 #[cfg(test)]
 mod tests;
 mod trouble;
+mod turns;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +21,12 @@ use std::{
 };
 
 use self::paced::Rejections;
-pub use self::{choice::Gate, on_request::PlannedRetry, trouble::Trouble};
+pub use self::{
+    choice::Gate,
+    on_request::PlannedRetry,
+    trouble::Trouble,
+    turns::{Turns, turn_lane_of},
+};
 use crate::pace::{EventFailures, Hold, NextAttempt, PaceState, QueueFailures, Verdict};
 use base::{Position, backoff::doubled};
 
@@ -75,6 +81,15 @@ pub trait Backlog {
 
     /// Returns whether an event was replayed or resent, and so comes after all new ones.
     fn is_replay(&self, position: Position) -> bool;
+}
+
+/// Returns the oldest event at or after a position.
+fn first_from(backlog: &impl Backlog, position: Position) -> Option<Queued> {
+    backlog.oldest_after(position.0.checked_sub(1).map(Position))
+}
+
+fn is_waiting(backlog: &impl Backlog, position: Position) -> bool {
+    first_from(backlog, position).is_some_and(|it| it.position == position)
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -176,8 +191,9 @@ pub struct Schedule {
     cursor: Option<Position>,
     /// Sizes of the replays that wait until no new event does. Each takes less memory than in the journal's index.
     untried_replays: BTreeMap<Position, u32>,
-    /// Events behind `cursor` that were tried out of turn.
+    /// Events behind `cursor` that were tried before older ones, until their outcome is on disk.
     tried_ahead: BTreeSet<Position>,
+    turns: Turns,
     waiting_retries: BTreeSet<Retry>,
     running_retries: BTreeMap<Position, Retry>,
     attempts_under_way: usize,
@@ -414,15 +430,13 @@ impl Schedule {
 
     /// Forgets the failures of events that have left the backlog without an attempt, as dropped ones do.
     pub fn forget_removed(&mut self, backlog: &impl Backlog) {
-        let is_waiting = |position: &Position| {
-            let next = backlog.oldest_after(position.0.checked_sub(1).map(Position));
-            next.is_some_and(|next| next.position == *position)
-        };
+        let is_waiting = |position: &Position| is_waiting(backlog, *position);
         self.waiting_retries
             .retain(|retry| is_waiting(&retry.position));
         self.untried_replays
             .retain(|position, _| is_waiting(position));
         self.tried_ahead.retain(is_waiting);
+        self.turns.forget_dropped(backlog);
     }
 
     /// Returns the position up to which all new events were tried.

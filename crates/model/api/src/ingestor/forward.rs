@@ -63,7 +63,7 @@ pub struct Forward {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub when: Option<String>,
-    /// CEL expression over `body`, `headers` and `query` that gives the event's key, at most 1 KiB. It is sent as the header `zen-key`, and is the key of Kafka's record.
+    /// CEL expression over `body`, `headers` and `query` that gives the event's key, at most 1 KiB. It is sent as the header `zen-key`, and is the key of Kafka's record. While events wait for an HTTP service, their keys take turns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = EXPRESSION))]
     pub key: Option<String>,

@@ -183,12 +183,31 @@ impl Schedule {
                 .then(|| self.newest_untried(backlog))
                 .flatten();
             let newest = newest.filter(|it| !backlog.is_replay(it.position));
-            return Some(newest.map_or(Choice::Untried(oldest), Choice::OutOfTurn));
+            let newest = newest.map(Choice::OutOfTurn);
+            return newest.or_else(|| Some(self.choose_by_turns(backlog, limits, oldest)));
         }
         // Replays leave a quarter of the places free, so that a new event needn't wait for a slow response.
         let may_replay = self.attempts_under_way < limits.concurrency - limits.concurrency / 4;
         let replay = self.untried_replays.first_key_value();
         replay.filter(|_| may_replay).map(replay_choice).or(retry)
+    }
+
+    /// Chooses the untried event whose key has its turn. A broker gets the oldest, since it keeps their order.
+    fn choose_by_turns(
+        &mut self,
+        backlog: &impl Backlog,
+        limits: &Limits,
+        oldest: Queued,
+    ) -> Choice {
+        let event = match limits.pace {
+            Some(_) => self.turns.offer(backlog, oldest, &self.tried_ahead),
+            None => oldest,
+        };
+        if event == oldest {
+            Choice::Untried(event)
+        } else {
+            Choice::OutOfTurn(event)
+        }
     }
 
     /// Chooses the due event with the fewest failures. The newest comes first, so that a run of bad events holds up
@@ -261,6 +280,7 @@ impl Schedule {
     fn take(&mut self, choice: &Choice, now: Micros) {
         self.was_last_a_retry = matches!(choice, Choice::Retry(_));
         self.rejections(self.was_last_a_retry).last_attempt_at = now;
+        self.turns.note_attempt(choice.event().position);
         match choice {
             Choice::Retry(retry) => {
                 self.waiting_retries.remove(retry);

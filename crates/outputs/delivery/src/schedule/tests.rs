@@ -2,6 +2,7 @@
 
 mod paced;
 mod properties;
+mod turns;
 
 use super::*;
 

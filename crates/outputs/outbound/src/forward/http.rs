@@ -13,7 +13,7 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use fetch::SsrfGuard;
-use http::{HeaderValue, Request, header::AUTHORIZATION};
+use http::{HeaderValue, Request, Uri, header::AUTHORIZATION};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
 
@@ -121,10 +121,11 @@ impl HttpReceiver {
         let target = Target::new(destination.spec.clone(), secret_data.unwrap_or_default());
         let target = target.map_err(|error| problem_of(&error))?;
         let settings = settings::read(client, objects, destination, spec).await?;
-        let (windows, uid) = (&shared.gateway.pools.windows, destination.uid());
+        let windows = &shared.gateway.pools.windows;
+        let service = (destination.uid().unwrap_or_default(), spec.url.clone());
         Ok(Self {
             target,
-            window: windows.get(uid.unwrap_or_default(), settings.pace(), &client.clock),
+            window: windows.get(service, settings.pace(), &client.clock),
             settings,
             limiter: spec.rate_limit.as_ref().map(limiter),
             client: Arc::clone(client),
@@ -187,6 +188,10 @@ impl HttpReceiver {
     pub(super) async fn check_address(&self) -> Result<(), ForwardProblem> {
         let checked = self.target.check_address(&self.settings.guard).await;
         checked.map_err(|error| problem_of(&self.target.explain(&error)))
+    }
+
+    pub(super) const fn url(&self) -> &Uri {
+        &self.target.uri
     }
 
     pub(super) fn host(&self) -> String {
@@ -349,9 +354,11 @@ impl HttpReceiver {
         .unwrap();
         Self {
             target: Target::new(spec, Default::default()).unwrap(),
-            window: Pools::default()
-                .windows
-                .get(String::new(), settings.pace(), &client.clock),
+            window: Pools::default().windows.get(
+                Default::default(),
+                settings.pace(),
+                &client.clock,
+            ),
             settings: Arc::new(settings),
             limiter: None,
             client: Arc::new(client),

@@ -35,6 +35,8 @@ pub(super) struct Lookup {
     pub(super) destination_generation: Option<i64>,
     pub(super) resumed_at: Option<Millis>,
     pub(super) is_namespace_deleted: bool,
+    /// True if the Destination has `http`, also while it is suspended.
+    pub(super) is_http: bool,
     /// Set if the Destination has `subscribers`, also while it is suspended.
     pub(super) sharing: Option<Arc<Rules>>,
     pub(super) used: UsedObjects,
@@ -63,6 +65,7 @@ pub(super) async fn look_up(
         .as_ref()
         .ok()
         .and_then(|it| it.metadata.generation);
+    let is_http = destination.as_ref().is_ok_and(|it| it.spec.http.is_some());
     let sharing = destination.as_ref().ok().and_then(|it| {
         let subscribers = api::destination::Subscribers::of(it)?;
         Some(Arc::new(Rules::new(subscribers, it.status.as_ref())))
@@ -101,6 +104,7 @@ pub(super) async fn look_up(
         destination_generation,
         resumed_at,
         is_namespace_deleted,
+        is_http,
         receiver,
         sharing,
         used: objects.used,

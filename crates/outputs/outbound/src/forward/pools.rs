@@ -22,6 +22,9 @@ const MAX_QUEUE_THREADS: usize = 4;
 /// Room for the last responses to some 25,000 waiting events. Further ones show only their queue's last failure.
 const LAST_RESPONSES_BYTES: u32 = 8 << 20;
 
+/// Room for the lanes of keys that take turns. One queue gets a quarter, which holds some 900,000 positions.
+const TURNS_BYTES: u32 = 32 << 20;
+
 /// A clone draws from the same pools, so that an adopted journal needs no second set of memory.
 #[derive(Clone)]
 pub struct Pools {
@@ -34,6 +37,7 @@ pub struct Pools {
     pub(super) failing_events: Arc<AtomicUsize>,
     pub(super) windows: Arc<Windows>,
     pub(super) last_responses: FairPool,
+    pub(super) turns: FairPool,
     pub last_refusals: Arc<LastRefusals>,
     pub waiting_senders: Arc<WaitingSenders>,
     /// Each queue's task holds these pools, so the threads outlive it. `None`: queues run beside their supervisor.
@@ -79,6 +83,7 @@ impl Pools {
             failing_events: Arc::default(),
             windows: Arc::default(),
             last_responses: FairPool::new(LAST_RESPONSES_BYTES),
+            turns: FairPool::new(TURNS_BYTES),
             last_refusals: Arc::default(),
             waiting_senders: Arc::default(),
             queue_threads: None,

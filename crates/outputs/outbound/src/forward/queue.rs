@@ -7,6 +7,7 @@ mod dead_letters;
 mod lease;
 mod ordered;
 mod paced;
+mod read_ahead;
 mod rejections;
 mod reply;
 mod report;
@@ -17,6 +18,8 @@ mod results;
 mod route;
 mod sharing;
 mod steps;
+mod turns;
+mod url_change;
 
 use std::{
     collections::BTreeMap,
@@ -38,6 +41,8 @@ use self::{
     route::{Route, RouteCache},
     sharing::Sharing,
     steps::{Queue, Step},
+    turns::Sorting,
+    url_change::CurrentUrl,
 };
 use super::{EntryOrder, Shared, link::QueueLink, receiver::Receiver};
 use admin::queue_requests::{Inbox, QueueAction, QueueAnswer, QueueRequest};
@@ -79,13 +84,15 @@ struct QueueTask {
     /// The entry's setting at the task's start. A change ends the task, and a new one takes over.
     order: EntryOrder,
     ordered: Option<Ordered>,
+    sorting: Sorting,
+    url: CurrentUrl,
     reservations: Reservations,
     admission: Admission,
     /// The `webhook-id`s of events that are held for long, each with its last break.
     breaking_events: BTreeMap<Position, (String, ForwardProblem)>,
     last_failed_outcome: Option<Outcome>,
     responses: LastResponses,
-    /// How often a broker has failed as a whole on each event, which the schedule doesn't hold against the event.
+    /// How often each event has failed without its fault: a broker was down as a whole, or the URL was changed.
     interruptions: BTreeMap<Position, u32>,
     /// The dead letters of events that must not be sent again: their request is under way, or the journal has no room.
     unrepeatable: BTreeMap<Position, ForwardProblem>,
@@ -147,6 +154,8 @@ fn new_task(queue: &Arc<Queue>) -> QueueTask {
         started_at: queue.shared.gateway.clock.instant(),
         order,
         ordered: (order == EntryOrder::Ordered).then(|| Ordered::new(Arc::clone(queue))),
+        sorting: Sorting::default(),
+        url: CurrentUrl::default(),
         reservations: Reservations::default(),
         admission: Admission::default(),
         breaking_events: BTreeMap::new(),
@@ -232,6 +241,7 @@ impl QueueTask {
                 self.admission.give_back(self.routes.limiter());
             }
             let wakeups = [
+                self.start_sorting_if_due(now),
                 self.close_connections_if_idle(now),
                 self.start_lookup_if_due(now),
                 self.start_commit_if_due(now),

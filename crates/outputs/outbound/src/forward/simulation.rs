@@ -11,6 +11,7 @@
 //! | `ledger` | the promises, which it checks at each request and at the end |
 //! | `app`, `broken` | one receiver with the limits of a real one |
 //! | `scenario`, `pace` | its traffic, and the targets for delivery to it |
+//! | `turns`, `url_change` | a noisy key's backlog, and a service that moves |
 //!
 //! `ZEN_FORWARD_SEEDS=N` runs N histories. `ZEN_FORWARD_SEED=S` runs that one, and prints its operations.
 
@@ -28,6 +29,8 @@ mod pace;
 mod queues;
 mod scenario;
 mod services;
+mod turns;
+mod url_change;
 
 use std::cell::Cell;
 
@@ -53,6 +56,8 @@ enum Mistake {
     UnreadableEventIsDiscarded,
     QueueIgnoresReply,
     QueueIgnoresExpiry,
+    SortingStopsAt256,
+    NewUrlGetsOnlyNewWindow,
 }
 
 thread_local! {
@@ -73,6 +78,10 @@ pub(super) fn budget_namespace(namespace: &str) -> &str {
     }
 }
 
+pub(super) fn cuts_off_old_requests() -> bool {
+    !Mistake::NewUrlGetsOnlyNewWindow.is_planted()
+}
+
 fn variable(name: &str) -> Option<u64> {
     Some(std::env::var(name).ok()?.parse().expect(name))
 }
@@ -84,9 +93,13 @@ fn paused_runtime() -> tokio::runtime::Runtime {
 
 /// Returns the number and time of each request.
 fn run(seed: u64, mistake: Option<Mistake>) -> Result<Vec<(usize, base::Millis)>, Violation> {
+    simulate(mistake, async { History::begin(seed).await.run().await })
+}
+
+fn simulate<T>(mistake: Option<Mistake>, simulation: impl Future<Output = T>) -> T {
     let runtime = paused_runtime();
     PLANTED.set(mistake);
-    let result = runtime.block_on(async { History::begin(seed).await.run().await });
+    let result = runtime.block_on(simulation);
     PLANTED.set(None);
     result
 }

@@ -15,20 +15,23 @@ use delivery::pace::{
 };
 use reports::facts::ForwardProblem;
 
-/// The windows of all journals in a process, by the Destination's UID. Each lasts as long as one of its queues.
+/// A Destination's UID and URL. What a window has learned of one URL must not slow the next.
+pub(super) type ServiceId = (String, String);
+
+/// The windows of all journals in a process. Each lasts as long as one of its queues.
 #[derive(Default)]
-pub(super) struct Windows(Mutex<HashMap<String, Weak<SharedWindow>>>);
+pub(super) struct Windows(Mutex<HashMap<ServiceId, Weak<SharedWindow>>>);
 
 impl Windows {
     /// Returns a Destination's window, with the settings that were just read.
     pub(super) fn get(
         &self,
-        uid: String,
+        service: ServiceId,
         settings: Settings,
         clock: &Arc<dyn Clock>,
     ) -> Arc<SharedWindow> {
         let mut windows = self.0.lock();
-        if let Some(window) = windows.get(&uid).and_then(Weak::upgrade) {
+        if let Some(window) = windows.get(&service).and_then(Weak::upgrade) {
             window.change(|state, _| state.pacer.settings = settings);
             return window;
         }
@@ -45,7 +48,7 @@ impl Windows {
             changed: Notify::new(),
         });
         windows.retain(|_, it| it.strong_count() > 0);
-        windows.insert(uid, Arc::downgrade(&window));
+        windows.insert(service, Arc::downgrade(&window));
         window
     }
 }

@@ -23,8 +23,8 @@ pub(super) struct Commits {
     waiting: Vec<Position>,
     due_at: Option<Duration>,
     is_running: bool,
-    /// The events of the running commit, if the queue is ordered.
-    running_heads: Vec<Position>,
+    /// The events of the running commit.
+    running: Vec<Position>,
 }
 
 impl Commits {
@@ -62,9 +62,7 @@ impl QueueTask {
         }
         (commits.is_running, commits.due_at) = (true, None);
         let sent = std::mem::take(&mut commits.waiting);
-        if self.ordered.is_some() {
-            commits.running_heads.clone_from(&sent);
-        }
+        commits.running.clone_from(&sent);
         // It counts from the first of these deliveries, which may have waited for the last commit.
         let deferral = if self.are_marks_urgent() {
             Duration::ZERO
@@ -86,16 +84,15 @@ impl QueueTask {
         if let Err((unmarked, error)) = result {
             warn!(queue = %self.queue.link.id, %error, "forwarded events aren't marked as sent or dropped; trying again");
             if !unmarked.is_empty() {
-                commits.running_heads.clear();
+                commits.running.clear();
             }
             commits.waiting.extend(unmarked);
             commits.due_at = Some(now + JOURNAL_RETRY);
         }
-        if let Some(ordered) = &mut self.ordered {
-            commits
-                .running_heads
-                .drain(..)
-                .for_each(|it| ordered.leave(it));
+        let marked = std::mem::take(&mut commits.running);
+        match &mut self.ordered {
+            Some(ordered) => marked.into_iter().for_each(|it| ordered.leave(it)),
+            None => self.schedule.forget_sent(&marked, &*self.queue),
         }
     }
 

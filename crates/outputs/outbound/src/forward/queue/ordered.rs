@@ -2,19 +2,21 @@
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use super::steps::{Queue, Step};
-use crate::forward::{budget::request_cost, health::status_text, order::SharedLanes};
+use super::{
+    read_ahead::ReadAhead,
+    steps::{Queue, Step},
+};
+use crate::forward::{health::status_text, order::SharedLanes};
 use base::{Event, Millis, Position};
 use decide::forward::{WEBHOOK_ID_HEADER, header};
 use delivery::{
     lanes::{Lanes, Waiting, lane_of},
-    schedule::{Attempt, AttemptEnd, Backlog as _, Gate, Limits, Schedule},
+    schedule::{Attempt, AttemptEnd, Backlog as _, Gate, Limits, Queued, Schedule},
 };
 use journal::SubscriptionError;
 use reports::facts::ForwardProblem;
 
-/// Most events, and bytes of them, that are read at once to find their lanes. A larger event is read alone.
-const SORT_EVENTS: usize = 256;
+/// Most bytes of events that are read at once to find their lanes. A larger event is read alone.
 const SORT_BYTES: u32 = 1_024 * 1_024;
 
 /// A head for which an attempt has begun.
@@ -71,7 +73,7 @@ impl Ordered {
         let (queue, shared) = (Arc::clone(&self.queue), Arc::clone(&self.shared));
         let first = queue.oldest_after(shared.lanes.lock().read_up_to())?;
         self.is_sorting = true;
-        Some(async move { Step::Sorted(sort(&queue, &shared, first.position, first.bytes).await) })
+        Some(async move { Step::Sorted(sort(&queue, &shared, first).await) })
     }
 
     /// Begins an attempt for a head whose turn has come.
@@ -201,25 +203,13 @@ impl Queue {
     }
 }
 
-async fn sort(
-    queue: &Queue,
-    shared: &SharedLanes,
-    first: Position,
-    mut bytes: u32,
-) -> Result<(), SubscriptionError> {
-    let mut positions = vec![first];
-    while let Some(next) = queue.oldest_after(positions.last().copied())
-        && positions.len() < SORT_EVENTS
-        && bytes.saturating_add(next.bytes) <= SORT_BYTES
-    {
-        positions.push(next.position);
-        bytes += next.bytes;
-    }
-    let _memory = queue.budget.take(request_cost(bytes)).await;
-    let gateway = &queue.shared.gateway;
-    let copies = gateway.queues.read(&queue.link.id, &positions).await?;
-    let (now, mut lanes) = (gateway.clock.now(), shared.lanes.lock());
-    for (position, copy) in positions.into_iter().zip(copies) {
+async fn sort(queue: &Queue, shared: &SharedLanes, first: Queued) -> Result<(), SubscriptionError> {
+    let ReadAhead {
+        copies,
+        memory: _memory,
+    } = queue.read_ahead(first, SORT_BYTES).await?;
+    let (now, mut lanes) = (queue.shared.gateway.clock.now(), shared.lanes.lock());
+    for (position, copy) in copies {
         match copy.zip(queue.find(position)) {
             Some((copy, _)) if queue.is_replay(position) => {
                 lanes.add_replay(lane_of(&copy.event), position);

@@ -3,11 +3,12 @@
 use std::{sync::Arc, time::Duration};
 
 use rand::RngExt as _;
+use tokio_util::sync::CancellationToken;
 
 use super::QueueTask;
 use crate::forward::{
     health::{problem, status_text},
-    receiver::Transport,
+    receiver::{Receiver, Transport},
     send_result::SendResult,
     window::OpenRequest,
 };
@@ -30,6 +31,16 @@ pub(super) struct PacedRequest {
     pub(super) transport: Transport,
     /// The `webhook-id` of an event that was held before.
     suspect: Option<String>,
+    /// `None`: a change of the URL doesn't concern the request.
+    pub(super) url_replaced: Option<CancellationToken>,
+}
+
+impl PacedRequest {
+    pub(super) fn is_to_old_url(&self) -> bool {
+        self.url_replaced
+            .as_ref()
+            .is_some_and(CancellationToken::is_cancelled)
+    }
 }
 
 impl QueueTask {
@@ -41,7 +52,12 @@ impl QueueTask {
         }
     }
 
-    pub(super) fn begin_request(&mut self, attempt: &Attempt, copy: &Event) -> PacedRequest {
+    pub(super) fn begin_request(
+        &mut self,
+        attempt: &Attempt,
+        copy: &Event,
+        receiver: &Receiver,
+    ) -> PacedRequest {
         let id = || header(copy, WEBHOOK_ID_HEADER).map(str::to_owned);
         PacedRequest {
             open: self.reservations.begin_request(),
@@ -52,6 +68,7 @@ impl QueueTask {
                 quote: None,
             },
             suspect: attempt.follows_hold().then(id).flatten(),
+            url_replaced: self.url.signal_for(receiver),
         }
     }
 

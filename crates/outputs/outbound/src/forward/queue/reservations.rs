@@ -154,7 +154,7 @@ impl Queue {
     }
 
     /// Returns the time since the acceptance of the oldest event after a position.
-    fn age_after(&self, position: Option<Position>) -> Option<Duration> {
+    pub(super) fn age_after(&self, position: Option<Position>) -> Option<Duration> {
         let gateway = &self.shared.gateway;
         let accepted_at = gateway.queues.accepted_at_after(&self.link.id, position)?;
         Some(gateway.clock.now().since(accepted_at))

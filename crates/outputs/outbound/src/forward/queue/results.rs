@@ -68,6 +68,7 @@ impl QueueTask {
         match step {
             Step::LookedUp(lookup) => self.on_lookup(lookup, now),
             Step::Sorted(result) => self.on_sorted(result, now),
+            Step::SortedForTurns(result) => self.on_sorted_for_turns(result, now),
             Step::Read {
                 events,
                 without_budget,
@@ -81,7 +82,11 @@ impl QueueTask {
             }
             Step::Sent(mut attempt, request, result, line) => {
                 self.record_response(attempt.journal_position, &request.transport, &result);
-                self.end_request(&mut attempt, request, &result);
+                if !request.is_to_old_url() {
+                    self.end_request(&mut attempt, request, &result);
+                } else if let SendResult::Failed(_, failure) = result {
+                    return self.on_failure_of_old_url(attempt, failure, line.as_deref(), now);
+                }
                 self.on_sent(attempt, result, line, now);
             }
             Step::GaveUp {
@@ -165,6 +170,10 @@ impl QueueTask {
             self.routes.versions = lookup.versions;
             self.schedule.retry_all(now);
         }
+        if let Ok(receiver) = &lookup.receiver {
+            self.url.update(receiver);
+        }
+        self.sorting.has_http_destination = lookup.is_http;
         self.routes.destination_generation = lookup.destination_generation;
         self.routes.update(lookup.receiver, entry, now);
         self.join_window();
@@ -225,7 +234,7 @@ impl QueueTask {
                     let letter = problem(DestinationReason::ReceiverFailed, CUT_OFF);
                     self.unrepeatable.insert(attempt.journal_position, letter);
                 }
-                let request = self.begin_request(&attempt, &copy);
+                let request = self.begin_request(&attempt, &copy, &receiver);
                 let held = (request, self.admission.next_ticket(), permit);
                 let queue = Arc::clone(&self.queue);
                 let sending = queue.send(receiver, (attempt, number), copy, line, held);

@@ -1,11 +1,13 @@
 //! The steps of a queue's task that wait: for the API server, the budget, the journal or the receiver.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tracing::warn;
 
-use super::{lease::while_leased, paced::PacedRequest};
+use super::{
+    lease::while_leased, paced::PacedRequest, turns::SortedEvents, url_change::until_replaced,
+};
 use crate::{
     forward::{
         Shared,
@@ -36,6 +38,7 @@ pub(super) enum Step {
     LookedUp(Lookup),
     /// Events of an ordered queue were read into their lanes.
     Sorted(Result<(), SubscriptionError>),
+    SortedForTurns(Result<SortedEvents, SubscriptionError>),
     Read {
         events: Vec<(Attempt, ReadEvent)>,
         without_budget: Vec<Attempt>,
@@ -221,14 +224,15 @@ impl Queue {
             warning: &mut warning,
         };
         let transport = &mut request.transport;
-        let result = if self.ends_requests_with_lease(&receiver) {
-            let sending = receiver.send(copy, wall_time, notes, reply, transport);
-            // This future is boxed, so that it doesn't enlarge that of every attempt.
-            Box::pin(while_leased(&self.shared.gateway.has_lease, sending)).await
-        } else {
-            receiver
-                .send(copy, wall_time, notes, reply, transport)
-                .await
+        let result = {
+            let sending = pin!(receiver.send(copy, wall_time, notes, reply, transport));
+            let sending = until_replaced(request.url_replaced.as_ref(), sending);
+            if self.ends_requests_with_lease(&receiver) {
+                // This future is boxed, so that it doesn't enlarge that of every attempt.
+                Box::pin(while_leased(&self.shared.gateway.has_lease, sending)).await
+            } else {
+                sending.await
+            }
         };
         match (awaited, line.as_deref_mut()) {
             (Some(awaited), line) if matches!(result, SendResult::Accepted) => {

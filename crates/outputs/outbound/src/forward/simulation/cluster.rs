@@ -41,6 +41,8 @@ pub(super) struct DestinationSettings {
     pub(super) generation: u64,
     pub(super) is_paused: bool,
     pub(super) rate: Option<u32>,
+    /// The path of its URL.
+    pub(super) url_number: u32,
     /// Replaces the `spec.http` of the histories.
     pub(super) http: Option<Value>,
 }
@@ -97,7 +99,8 @@ fn manifest(
         "spec": {
             "enabled": !settings.is_paused,
             "http": {
-                "url": "https://service.test/", "concurrency": 8, "timeout": "5s",
+                "url": format!("https://service.test/{}", settings.url_number),
+                "concurrency": 8, "timeout": "5s",
                 "giveUpAfter": "20s", "giveUpOn": [422],
                 "expireAfter": expires.then(|| format!("{EXPIRE_AFTER:?}")),
                 "rateLimit": settings.rate.map(|rate| json!({ "rate": rate })),

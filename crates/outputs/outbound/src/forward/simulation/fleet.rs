@@ -5,18 +5,22 @@ use std::{
     time::Duration,
 };
 
+use serde_json::Value;
 use tokio::time::sleep;
 
 use super::{
     cluster::{Cluster, DROPPING, DestinationName, DestinationSettings, EXPIRE_AFTER, REPLYING},
-    gateway::Gateway,
+    gateway::{Capacity, Gateway},
     ledger::{EventSpec, Ledger, Outcome, Promise},
     owner::{self, RunningGateways},
     services::{NUMBER_HEADER, Services},
 };
 use base::{
     Event, Letter, LetterId, LogId, Millis, Origin, PackedHeaders, PayloadDigest, Position,
-    QueueId, RecordId, SpecDigest, tasks::Tasks, testing::disk::SimDisk, time::Clock as _,
+    QueueId, RecordId, SpecDigest,
+    tasks::Tasks,
+    testing::{disk::SimDisk, seeded::Seeded},
+    time::Clock as _,
 };
 use decide::forward::records::{Arrival, EventRecords};
 use journal::{
@@ -33,12 +37,11 @@ pub(super) struct Fleet {
     pub(super) ledger: Arc<Ledger>,
     pub(super) services: Arc<Services>,
     gateways: RunningGateways,
-    /// Number of requests for which each gateway has memory.
-    max_requests: u32,
+    capacity: Capacity,
 }
 
 impl Fleet {
-    pub(super) fn start(seed: u64, logs: &[LogId], max_requests: u32) -> Self {
+    pub(super) fn start(seed: u64, logs: &[LogId], capacity: Capacity) -> Self {
         let (cluster, ledger) = (Arc::<Cluster>::default(), Ledger::new());
         let start = |log: LogId| {
             (
@@ -46,7 +49,7 @@ impl Fleet {
                 Gateway::start(
                     log.0.into(),
                     SimDisk::new(seed).with_costly_syncs(seed % 4 == 3),
-                    max_requests,
+                    capacity,
                     &cluster,
                     &ledger,
                 ),
@@ -63,8 +66,46 @@ impl Fleet {
             cluster,
             ledger,
             gateways,
-            max_requests,
+            capacity,
         }
+    }
+
+    /// Creates the only Destination, with this `spec.http`, and so many Ingestors for it.
+    pub(super) async fn set_up(
+        &self,
+        seed: u64,
+        destination: DestinationName,
+        http: &Value,
+        ingestors: usize,
+    ) {
+        let mut random = Seeded::new(seed);
+        self.change_destination(destination, |it| {
+            it.uid = random.uid().to_string();
+            it.http = Some(http.clone());
+        });
+        for number in 0..ingestors {
+            let (name, uid) = ((destination.0, number), random.uid().to_string());
+            self.cluster.create_ingestor(name, uid);
+        }
+        for log in self.logs() {
+            self.read_ingestors(log);
+        }
+        // Supervisors find new queues once a second.
+        sleep(Duration::from_millis(1_500)).await;
+    }
+
+    fn logs(&self) -> Vec<LogId> {
+        self.gateways.lock().keys().copied().collect()
+    }
+
+    /// Waits until no event waits, and reports those that have no outcome after `limit`.
+    pub(super) async fn drain(&self, limit: Duration) {
+        let is_drained = || self.logs().iter().all(|it| self.backlogs(*it).is_empty());
+        let deadline = self.ledger.clock.now().plus(limit);
+        while !is_drained() && self.ledger.clock.now() < deadline {
+            sleep(Duration::from_secs(1)).await;
+        }
+        self.ledger.expect_all_settled(Promise::Accounting);
     }
 
     pub(super) fn gateway(&self, log: LogId) -> Arc<Gateway> {
@@ -103,7 +144,7 @@ impl Fleet {
         let gateway = Gateway::start(
             log.0.into(),
             disk,
-            self.max_requests,
+            self.capacity,
             &self.cluster,
             &self.ledger,
         );

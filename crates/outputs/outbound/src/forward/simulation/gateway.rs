@@ -20,10 +20,12 @@ use super::{
 };
 use crate::forward::{
     EntryOrder, EntryPolicy, EntryState, ForwardStates, Forwarder, IngestorTable, Pools,
-    WaitingSenders, budget::request_cost,
+    WaitingSenders,
+    budget::{MAX_REQUESTS, request_cost},
 };
 use base::{
-    IngestorUid, QueueId, condition::Condition, tasks::Tasks, testing::disk::SimDisk, time::Clock,
+    IngestorUid, QueueId, condition::Condition, pool::FairPool, tasks::Tasks,
+    testing::disk::SimDisk, time::Clock,
 };
 use decide::forward::{CompiledQueue, StoredPolicy};
 use journal::{
@@ -36,14 +38,41 @@ use reports::{
     pace::Paced,
 };
 
-/// Small enough for a history to fill the journal.
-fn journal_options() -> Options {
-    Options {
-        segment_bytes: 256 << 10,
-        total_bytes: 4 << 20,
-        share_bytes: 2 << 20,
-        letter_bytes: 6 << 10,
-        ..Options::default()
+/// The memory and the disk of each gateway.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Capacity {
+    pub(super) requests: u32,
+    pub(super) journal_bytes: u64,
+    /// `None`: as much as a real gateway has.
+    pub(super) turns_bytes: Option<u32>,
+}
+
+impl Default for Capacity {
+    /// The journal is small enough for a history to fill it.
+    fn default() -> Self {
+        Self {
+            requests: MAX_REQUESTS,
+            journal_bytes: 4 << 20,
+            turns_bytes: None,
+        }
+    }
+}
+
+impl Capacity {
+    fn journal_options(self) -> Options {
+        Options {
+            segment_bytes: 256 << 10,
+            total_bytes: self.journal_bytes,
+            share_bytes: self.journal_bytes / 2,
+            letter_bytes: 6 << 10,
+            ..Options::default()
+        }
+    }
+
+    fn pools(self) -> Pools {
+        let mut pools = Pools::with_bytes(self.requests * request_cost(0));
+        pools.turns = self.turns_bytes.map_or(pools.turns, FairPool::new);
+        pools
     }
 }
 
@@ -126,6 +155,7 @@ pub(super) struct Gateway {
     pub(super) paced: Arc<dyn Paced>,
     pub(super) has_lease: Arc<AtomicBool>,
     pub(super) waiting_senders: Arc<WaitingSenders>,
+    pub(super) room_for_turns: FairPool,
     disk: Arc<SimDisk>,
     tasks: Tasks,
 }
@@ -135,18 +165,25 @@ impl Gateway {
     pub(super) fn start(
         number: u64,
         disk: SimDisk,
-        max_requests: u32,
+        capacity: Capacity,
         cluster: &Arc<Cluster>,
         ledger: &Arc<Ledger>,
     ) -> Arc<Self> {
         let (disk, clock): (_, Arc<dyn Clock>) = (Arc::new(disk), Arc::new(ledger.clock));
-        let wal = Wal::open_manual(disk.clone(), journal_options(), clock.clone(), number).unwrap();
+        let wal = Wal::open_manual(
+            disk.clone(),
+            capacity.journal_options(),
+            clock.clone(),
+            number,
+        )
+        .unwrap();
         let queues = Arc::new(Queues {
             real: wal.forward_queues(),
             wal,
             ledger: Arc::clone(ledger),
             fails_writes: false.into(),
             fails_reads: false.into(),
+            read_events: 0.into(),
         });
         let (catalog, tasks) = (Arc::<Catalog>::default(), Tasks::new());
         let has_lease = Arc::new(AtomicBool::new(true));
@@ -173,10 +210,11 @@ impl Gateway {
             allows_loopback_replies: false,
             drill_sink: None,
             allowed_brokers: Vec::new(),
-            pools: Pools::with_bytes(max_requests * request_cost(0)),
+            pools: capacity.pools(),
             has_lease: Condition::new(move || lease.load(Relaxed)),
         };
         let waiting_senders = Arc::clone(&forwarder.pools.waiting_senders);
+        let room_for_turns = forwarder.pools.turns.clone();
         let paced = forwarder.start(&prometheus::Registry::new()).unwrap();
         Arc::new(Self {
             queues,
@@ -184,6 +222,7 @@ impl Gateway {
             paced,
             has_lease,
             waiting_senders,
+            room_for_turns,
             disk,
             tasks,
         })

@@ -10,6 +10,7 @@ use super::{
         ingestor_count,
     },
     fleet::Fleet,
+    gateway::Capacity,
     ledger::{EventSpec, Promise, Violation},
     services::{Behaviour, RESPONSE_TIME},
     variable,
@@ -50,7 +51,7 @@ const BEHAVIOURS: [Behaviour; 9] = [
 enum Operation {
     Send,
     ChangeService,
-    ChangeRate,
+    ChangeRateAndUrl,
     TogglePause,
     Prune,
     Restart,
@@ -69,7 +70,7 @@ enum Operation {
 const WEIGHTS: [(Operation, usize); 15] = [
     (Operation::Send, 16),
     (Operation::ChangeService, 10),
-    (Operation::ChangeRate, 6),
+    (Operation::ChangeRateAndUrl, 6),
     (Operation::TogglePause, 3),
     (Operation::Prune, 5),
     (Operation::Restart, 4),
@@ -95,10 +96,11 @@ fn destinations_of(team: &'static str) -> [DestinationName; 3] {
 
 impl History {
     pub(super) async fn begin(seed: u64) -> Self {
-        let (fleet, mut random) = (
-            Fleet::start(seed, &GATEWAYS, MAX_REQUESTS),
-            Seeded::new(seed),
-        );
+        let capacity = Capacity {
+            requests: MAX_REQUESTS,
+            ..Capacity::default()
+        };
+        let (fleet, mut random) = (Fleet::start(seed, &GATEWAYS, capacity), Seeded::new(seed));
         for name in TEAMS
             .into_iter()
             .flat_map(destinations_of)
@@ -166,10 +168,12 @@ impl History {
                 let behaviour = self.pick(&BEHAVIOURS);
                 self.fleet.services.set(destination, behaviour);
             }
-            (Operation::ChangeRate, _) => {
+            (Operation::ChangeRateAndUrl, _) => {
                 let rate = self.pick(&[None, Some(3), Some(10)]);
-                self.fleet
-                    .change_destination(destination, |it| it.rate = rate);
+                self.fleet.change_destination(destination, |it| {
+                    it.rate = rate;
+                    it.url_number += 1;
+                });
             }
             (Operation::TogglePause, _) => self
                 .fleet

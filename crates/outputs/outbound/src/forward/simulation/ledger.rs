@@ -1,6 +1,10 @@
 //! Notes each accepted copy with its requests and its outcome, and keeps the first promise that is broken.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 
@@ -35,6 +39,10 @@ pub(super) enum Promise {
     /// A waiting sender has the response to its own event by the time that the outcome is stored.
     OwnReply,
     Expiry,
+    /// A sorted event waits for at most one event of each other key.
+    Turns,
+    /// A changed URL gets its first request within 5 s, and the old one none after that.
+    NewUrl,
 }
 
 #[derive(Debug)]
@@ -82,7 +90,6 @@ impl StoredCopy {
     fn shares_order_with(&self, other: &EventSpec) -> bool {
         let own = &self.event;
         (own.key, own.ingestor, own.destination) == (other.key, other.ingestor, other.destination)
-            && own.destination.1 == ORDERED
     }
 
     fn has_expired(&self, now: Millis) -> bool {
@@ -101,6 +108,7 @@ pub(super) struct Ledger {
     pub(super) clock: RuntimeClock,
     /// In the order of acceptance. A copy's number is its index.
     copies: Mutex<Vec<StoredCopy>>,
+    numbers: Mutex<HashMap<RecordId, usize>>,
     /// Each Destination's settings, and the time from which they must hold.
     settings: Mutex<BTreeMap<DestinationName, (DestinationSettings, Millis)>>,
     pub(super) requests: Mutex<Vec<(usize, Millis)>>,
@@ -112,6 +120,7 @@ impl Ledger {
         Arc::new(Self {
             clock: RuntimeClock::at(Millis(1_000_000_000)),
             copies: Mutex::default(),
+            numbers: Mutex::default(),
             settings: Mutex::default(),
             requests: Mutex::default(),
             violation: Mutex::default(),
@@ -147,6 +156,7 @@ impl Ledger {
         is_replay: bool,
         sender: Option<PendingReply>,
     ) {
+        self.numbers.lock().insert(record, self.next_number());
         self.copies.lock().push(StoredCopy {
             event,
             queue,
@@ -175,12 +185,7 @@ impl Ledger {
     }
 
     pub(super) fn event_at(&self, record: RecordId) -> EventSpec {
-        self.copies
-            .lock()
-            .iter()
-            .rfind(|it| it.record == record)
-            .unwrap()
-            .event
+        self.copies.lock()[self.numbers.lock()[&record]].event
     }
 
     /// Checks a request, which counts as open until the second result is dropped.
@@ -205,6 +210,9 @@ impl Ledger {
 
     fn check_order(&self, copies: &[StoredCopy], number: usize) {
         let copy = &copies[number];
+        if copy.event.destination.1 != ORDERED {
+            return;
+        }
         for (other_number, other) in copies.iter().enumerate() {
             if !other.shares_order_with(&copy.event) {
                 continue;
@@ -277,7 +285,7 @@ impl Ledger {
     /// Takes an outcome that the journal has stored. As there, the first one counts.
     pub(super) fn settle(&self, record: RecordId, outcome: Outcome) {
         let mut copies = self.copies.lock();
-        let number = copies.iter().rposition(|it| it.record == record).unwrap();
+        let number = self.numbers.lock()[&record];
         let copy = &mut copies[number];
         if let (Some(sender), Outcome::Sent) = (copy.sender.take(), outcome) {
             let reply = sender.finish().and_then(Result::ok).map(|it| it.body);
@@ -297,6 +305,13 @@ impl Ledger {
             self.report(Promise::Accounting, format!("{outcome:?}: {copy:?}"));
         }
         copy.outcome.get_or_insert(outcome);
+    }
+
+    /// Reports the first copy that has had no request, or several.
+    pub(super) fn expect_each_tried_once(&self) {
+        if let Some(copy) = self.copies.lock().iter().find(|it| it.requests != 1) {
+            self.report(Promise::Accounting, format!("not tried once: {copy:?}"));
+        }
     }
 
     /// Reports the first copy that has no outcome.

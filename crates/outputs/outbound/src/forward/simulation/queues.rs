@@ -6,7 +6,7 @@ use std::{
     pin::pin,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
+        atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     },
     task::Poll,
     time::Duration,
@@ -44,6 +44,7 @@ pub(super) struct Queues {
     pub(super) ledger: Arc<Ledger>,
     pub(super) fails_writes: AtomicBool,
     pub(super) fails_reads: AtomicBool,
+    pub(super) read_events: AtomicUsize,
 }
 
 async fn wait_for_disk(fails: &AtomicBool) -> Result<(), SubscriptionError> {
@@ -150,6 +151,12 @@ impl ForwardQueues for Queues {
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
         async move {
+            let read_before = self.read_events.fetch_add(positions.len(), Relaxed);
+            // Attempts read no more events at once than the default `concurrency`.
+            let is_sorting = positions.len() > 32;
+            if is_sorting && read_before >= 256 && Mistake::SortingStopsAt256.is_planted() {
+                std::future::pending::<()>().await;
+            }
             let read = self
                 .on_disk(&self.fails_reads, self.real.read(queue, positions))
                 .await;

@@ -9,11 +9,11 @@ use super::{
     app::{App, AppSpec, Counts},
     cluster::{APP, DestinationName},
     fleet::Fleet,
-    ledger::{EventSpec, Promise},
+    gateway::Capacity,
+    ledger::EventSpec,
     paused_runtime, variable,
 };
-use crate::forward::budget::MAX_REQUESTS;
-use base::{LogId, testing::seeded::Seeded};
+use base::LogId;
 
 /// Time in which a mended app must get the rest. It is longer than the longest wait of an event, 15 minutes.
 const DRAIN_TIME: Duration = Duration::from_mins(20);
@@ -118,7 +118,10 @@ impl Scenario {
         // A journal's id also seeds its gateway's jitter.
         let log = |number: u32| LogId(seed * self.gateways + number);
         let logs: Vec<LogId> = (1..=self.gateways).map(log).collect();
-        let fleet = self.start_fleet(seed.into(), &logs).await;
+        let fleet = Fleet::start(seed.into(), &logs, Capacity::default());
+        fleet
+            .set_up(seed.into(), self.destination, &self.http, self.ingestors)
+            .await;
         let app = App::start(self.app, seed.into(), fleet.ledger.clone());
         let mut advises_cancel = false;
         let mut read_statuses =
@@ -150,30 +153,10 @@ impl Scenario {
         app.mend();
         // A changed Destination ends the waits for retries.
         fleet.change_destination(self.destination, |_| {});
-        let is_drained = || logs.iter().all(|log| fleet.backlogs(*log).is_empty());
-        wait_for(&app, app.now() + DRAIN_TIME, is_drained).await;
-        fleet.ledger.expect_all_settled(Promise::Accounting);
+        fleet.drain(DRAIN_TIME).await;
         fleet.ledger.verdict().unwrap();
         assert_eq!(app.delivered(), self.arrivals.len(), "events are lost");
         figures
-    }
-
-    async fn start_fleet(&self, seed: u64, logs: &[LogId]) -> Fleet {
-        let (fleet, mut random) = (Fleet::start(seed, logs, MAX_REQUESTS), Seeded::new(seed));
-        fleet.change_destination(self.destination, |it| {
-            it.uid = random.uid().to_string();
-            it.http = Some(self.http.clone());
-        });
-        for number in 0..self.ingestors {
-            let (name, uid) = ((self.destination.0, number), random.uid().to_string());
-            fleet.cluster.create_ingestor(name, uid);
-        }
-        for log in logs {
-            fleet.read_ingestors(*log);
-        }
-        // Supervisors find new queues once a second.
-        sleep(Duration::from_millis(1_500)).await;
-        fleet
     }
 
     fn figures(&self, counts: &Counts, advises_cancel: bool) -> Figures {

@@ -17,6 +17,9 @@ pub(super) const NUMBER_HEADER: &str = "copy-number";
 
 pub(super) const RESPONSE_TIME: Duration = Duration::from_millis(20);
 
+/// A service never responds at this URL.
+pub(super) const HANGING_URL: &str = "https://service.test/hangs";
+
 pub(super) fn number_of(request: &Request<Full<Bytes>>) -> usize {
     let number = request.headers()[NUMBER_HEADER].to_str().unwrap();
     number.parse().unwrap()
@@ -36,6 +39,8 @@ pub(super) enum Behaviour {
 pub(super) struct Services {
     ledger: Arc<Ledger>,
     behaviours: Mutex<BTreeMap<DestinationName, Behaviour>>,
+    /// The indices of the ledger's requests that went to [`HANGING_URL`].
+    pub(super) hanging_requests: Mutex<Vec<usize>>,
 }
 
 impl Receivers for Services {
@@ -53,6 +58,7 @@ impl Services {
         let services = Arc::new(Self {
             ledger,
             behaviours: Mutex::default(),
+            hanging_requests: Mutex::default(),
         });
         set_receivers(Arc::<Self>::downgrade(&services));
         services
@@ -69,7 +75,12 @@ impl Services {
     ) -> Result<Response<Bytes>, fetch::Error> {
         let number = number_of(&request);
         let (event, _open) = self.ledger.begin_request(number);
-        let behaviour = *self.behaviours.lock().entry(event.destination).or_default();
+        let mut behaviour = *self.behaviours.lock().entry(event.destination).or_default();
+        if request.uri() == HANGING_URL {
+            behaviour = Behaviour::Hangs;
+            let index = self.ledger.requests.lock().len() - 1;
+            self.hanging_requests.lock().push(index);
+        }
         let host = "service.test".to_owned();
         sleep(RESPONSE_TIME).await;
         let status = match behaviour {
