@@ -50,7 +50,7 @@ use tracing::info;
 
 use self::dialer::TlsDialer;
 pub use self::{
-    copy::{CopyBody, SecondCopy},
+    copy::{CopyBody, CopyRest, SecondCopy},
     dialer::{Dialer, Transport},
     event::{LaterAnswer, OwnerOutcome, RingEvent},
     peer::Peer,

@@ -138,7 +138,9 @@ pub(super) async fn receive_body(
     }
     let mut body = BytesMut::with_capacity(length);
     body.extend_from_slice(&first);
-    while let Some(piece) = pieces.message().await? {
+    while body.len() < length
+        && let Some(piece) = pieces.message().await?
+    {
         if body.len().saturating_add(piece.body.len()) > length {
             break;
         }

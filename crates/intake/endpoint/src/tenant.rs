@@ -53,6 +53,13 @@ impl Tenant {
         bucket.map_or(Ok(()), |bucket| bucket.take(now))
     }
 
+    /// Takes more tokens for a request that has got one, even into debt.
+    pub fn owe(&self, tokens: u64, now: Duration) {
+        if let Some(bucket) = &self.request_bucket {
+            bucket.owe(tokens, now);
+        }
+    }
+
     /// Checks the namespace's rate limit for events from inside the cluster (watched objects and logs), without taking
     /// a token. The error is a text for the Ingestor's status.
     pub fn check_sources(&self, uptime: Duration) -> Result<(), String> {

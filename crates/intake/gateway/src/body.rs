@@ -122,6 +122,18 @@ impl BodyMemory {
         }
     }
 
+    /// Reserves memory for the parts of this body's batch. They may exceed the limit of one address, which is there
+    /// for senders that aren't verified yet.
+    pub(super) fn reserve_for_parts(&self, bytes: usize) -> Result<Self, Problem> {
+        let mut memory = Self {
+            budget: Arc::clone(&self.budget),
+            client_index: None,
+            tenant_index: self.tenant_index,
+            bytes: 0,
+        };
+        memory.grow(bytes).map(|()| memory)
+    }
+
     /// Counts `bytes` more for this body, and refuses the request if that exceeds one of the limits.
     fn grow(&mut self, bytes: usize) -> Result<(), Problem> {
         self.bytes += bytes;
@@ -246,6 +258,20 @@ mod tests {
         let body = Full::new(Bytes::from_static(b"hello"));
         let payload = read(body, false, max, LONG, memory).await;
         payload.map_err(|problem| problem.kind)
+    }
+
+    #[test]
+    fn parts_count_for_their_namespace_and_not_for_their_address() {
+        let budget = Arc::new(BodyBudget::new(100, 10, 50));
+        let body = budget.reserve(Some([192, 0, 2, 1].into()), "team");
+        let parts = body.reserve_for_parts(40).unwrap();
+        assert_eq!(
+            body.reserve_for_parts(11).unwrap_err().kind,
+            Kind::Overloaded
+        );
+        assert_eq!(budget.used_bytes(), 40);
+        drop(parts);
+        assert_eq!(budget.used_bytes(), 0);
     }
 
     #[tokio::test]

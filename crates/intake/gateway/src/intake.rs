@@ -5,10 +5,12 @@
 //!                       another region ──▶ region: limits ───────▶ ▲ └─▶ ring: hand over?
 //!                      another gateway ──▶ owner ──────────────────┘
 //!
+//!  accept ──with `split`──▶ batch: the same ways, for a list of parts
 //!  store ──while the store is away──▶ gate ──▶ local journal, then a second copy ──▶ another gateway's keeper
 //! ```
 
 mod accept;
+pub(crate) mod batch;
 mod confirm;
 mod copies;
 mod deliver;
@@ -94,6 +96,8 @@ pub(crate) struct IntakeLimits {
     pub(crate) wait_permits: FairPool,
     /// Limits how many senders wait for the Destination in `response.after`.
     pub(crate) awaiting_senders: FairPool,
+    /// Limits the bytes of batches that are on their way to owners in the ring.
+    pub(crate) handed_over_parts: FairPool,
     /// Limits the failed requests of each client address.
     pub(crate) failed_requests: Arc<FailureLimiter>,
 }

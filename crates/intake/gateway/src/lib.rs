@@ -251,6 +251,7 @@ impl PreparedGateway {
             placement: OnceLock::new(),
             limits: IntakeLimits {
                 body_bytes: limits.body_bytes,
+                handed_over_parts: FairPool::new(intake::batch::HANDED_OVER_BYTES),
                 max_wait: limits.wait,
                 wait_permits,
                 awaiting_senders: FairPool::new(max_waiters),

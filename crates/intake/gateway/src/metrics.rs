@@ -44,6 +44,19 @@ base::with_names! {
     }
 }
 
+base::with_names! {
+    /// What has become of a request to an endpoint with `split`.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    pub(super) enum SplitResult: label {
+        /// Each of its entries is an event.
+        Split = "split",
+        /// It stays one event, since it has no entries at `split.at`.
+        NoList = "no_list",
+        /// It stays one event, since it is no strict JSON in UTF-8.
+        NoJson = "no_json",
+    }
+}
+
 /// The gateway's Prometheus metrics. `requests = rejected + replayed + accepted + handshake + handed_over`: a handshake
 /// was a provider's test of the endpoint, and one handed over was stored by another region.
 #[derive(Clone, Debug)]
@@ -58,6 +71,7 @@ pub(super) struct Metrics {
     unverified: BTreeMap<Rejected, IntCounter>,
     local_events: BTreeMap<LocalReason, IntCounter>,
     local_answers: BTreeMap<LocalAnswer, IntCounter>,
+    split_results: BTreeMap<SplitResult, IntCounter>,
     pub(super) verify_seconds: Histogram,
     pub(super) append_seconds: Histogram,
     pub(super) body_bytes: IntCounter,
@@ -126,6 +140,8 @@ impl Metrics {
         let local_events = add.counters("gateway_local_events_total", help, "reason")?;
         let help = "Answers for events that only the local journal had although there is a store, by result: finished, copied, refused or exempt";
         let local_answers = add.counters("gateway_local_answers_total", help, "result")?;
+        let help = "Requests to endpoints with split, by result: split, or kept whole as no_list or no_json";
+        let split_results = add.counters("gateway_batches_total", help, "result")?;
         let tls = add.counters(
             "gateway_tls_reloads_total",
             "Certificate files read again, by outcome",
@@ -144,6 +160,7 @@ impl Metrics {
             unverified: by_value(&unverified, Rejected::ALL, Rejected::label),
             local_events: by_value(&local_events, LocalReason::ALL, LocalReason::label),
             local_answers: by_value(&local_answers, LocalAnswer::ALL, LocalAnswer::label),
+            split_results: by_value(&split_results, SplitResult::ALL, SplitResult::label),
             verify_seconds: add.seconds(
                 "gateway_verify_seconds",
                 "Verification of a request",
@@ -196,8 +213,14 @@ impl Metrics {
         }
     }
 
-    pub(super) fn count_local_answer(&self, result: LocalAnswer) {
+    pub(super) fn count_local_answers(&self, result: LocalAnswer, events: usize) {
         if let Some(counter) = self.local_answers.get(&result) {
+            counter.inc_by(u64::try_from(events).unwrap_or(u64::MAX));
+        }
+    }
+
+    pub(super) fn count_split(&self, result: SplitResult) {
+        if let Some(counter) = self.split_results.get(&result) {
             counter.inc();
         }
     }

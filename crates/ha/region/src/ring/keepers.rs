@@ -126,7 +126,7 @@ impl Keeper {
     async fn ask(&self, copy: &SecondCopy) -> Result<(), Miss> {
         let calling = self.connection.keep(copy, self.uptime);
         let calling = self.connection.lost.run_until_cancelled(calling);
-        match timeout(copy::time_limit(copy.event.body.len()), calling).await {
+        match timeout(copy::time_limit(copy.weight()), calling).await {
             Ok(Some(Ok(response))) => copy::decode_outcome(response).map_err(Miss::Refused),
             Ok(Some(Err(status))) if is_gateway_error(&status) => {
                 Err(Miss::Refused(crate::codec::printable(status.message())))

@@ -14,7 +14,8 @@ use tokio::{sync::mpsc, time::timeout};
 use tonic::{Request, Response, Status, Streaming, service::Routes};
 
 use super::{
-    MAX_PENDING_BYTES, OwnerOutcome, Ring, RingEvent, RingHost, SecondCopy, copy,
+    MAX_PENDING_BYTES, OwnerOutcome, Ring, RingEvent, RingHost, SecondCopy,
+    copy::{self, CopyRest, SiblingTotals},
     event::{CALL_OVERHEAD, MAX_MESSAGE_BYTES},
     permits::{decode_probe, encode_receipt},
 };
@@ -27,6 +28,7 @@ use crate::{
     server::{TOO_LATE, Uptime, malformed, receive_body},
 };
 use base::{
+    Event,
     permits::Receipt,
     planted,
     pool::{FairPool, Permit},
@@ -128,10 +130,14 @@ impl Shared {
     ) -> Result<Result<(), String>, Malformed> {
         let head = first.head.ok_or(Malformed("a copy begins with its head"))?;
         let (served, length) = (head.served, codec::body_length(&head)?);
+        let announced = SiblingTotals::announced_in(&head);
+        let weight = length + announced.weight();
         let copy = SecondCopy::from_head(head)?;
         let overhead = copy.event.headers.packed_len() + CALL_OVERHEAD;
         let size_with = |body: usize| u32::try_from(body + overhead).unwrap_or(u32::MAX);
-        let sizes = (size_with(length), size_with(first.body.len()));
+        // The overhead of the largest batch exceeds the pool.
+        let size = size_with(weight).min(MAX_PENDING_BYTES);
+        let sizes = (size, size_with(first.body.len()));
         let namespace = copy.namespace.clone();
         // The age is checked after the host has registered the write, so that no pause can lie between the two.
         let body = async {
@@ -139,13 +145,19 @@ impl Shared {
                 return Err(TOO_LATE.to_owned());
             }
             // Large copies take turns, within half of their time. A small one is better off at the next gateway.
-            let for_room = copy::time_limit(length).saturating_sub(copy::MAX_AGE) / 2;
+            let for_room = copy::time_limit(weight).saturating_sub(copy::MAX_AGE) / 2;
             let memory = self.memory.reserve(&namespace, sizes, for_room).await;
             let memory = memory.ok_or(NO_ROOM)?;
-            let receiving = receive_body(first.body, length, &mut others);
-            let received = timeout(copy::time_limit(length), receiving).await;
-            let body = received.or(Err(TOO_LATE))?;
-            Ok((body.map_err(|status| status.message().to_owned())?, memory))
+            let receiving = async {
+                Ok::<_, Status>(CopyRest {
+                    body: receive_body(first.body, length, &mut others).await?,
+                    siblings: receive_siblings(announced, &mut others).await?,
+                    memory,
+                })
+            };
+            let received = timeout(copy::time_limit(weight), receiving).await;
+            let rest = received.or(Err(TOO_LATE))?;
+            rest.map_err(|status| status.message().to_owned())
         };
         Ok(self.host.keep(copy, body.boxed()).await)
     }
@@ -187,6 +199,25 @@ impl Shared {
             }
         }
     }
+}
+
+async fn receive_siblings(
+    announced: SiblingTotals,
+    pieces: &mut Streaming<pb::Piece>,
+) -> Result<Vec<Event>, Status> {
+    let mismatch = || malformed(Malformed("a copy has the siblings that its head announces"));
+    let (mut siblings, mut bytes_left) = (Vec::new(), announced.bytes);
+    while siblings.len() < announced.count {
+        let piece = pieces.message().await?.unwrap_or_default();
+        let head = piece.head.ok_or_else(mismatch)?;
+        let length = codec::body_length(&head).map_err(malformed)?;
+        let mut event = SecondCopy::from_head(head).map_err(malformed)?.event;
+        let bytes = copy::head_bytes(&event) + length;
+        bytes_left = bytes_left.checked_sub(bytes).ok_or_else(mismatch)?;
+        event.body = receive_body(piece.body, length, pieces).await?;
+        siblings.push(event);
+    }
+    Ok(siblings)
 }
 
 #[tonic::async_trait]

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::{
     sync::{Arc, atomic::Ordering},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -89,6 +89,11 @@ impl Intake {
             verified: &verified,
             began_at: self.clock.instant(),
         };
+        if let Some(parts) = self.admit_parts(route, &verified.event, payload.memory.as_ref())? {
+            pending.is_counted = true;
+            // This future is boxed, so that it doesn't enlarge that of every request.
+            return Box::pin(self.accept_parts(submission, parts)).await;
+        }
         let reach = match self.choose_region(submission).await? {
             RegionChoice::Here(admission) => region::reach_of(admission),
             RegionChoice::Elsewhere(answer) => {
@@ -101,8 +106,7 @@ impl Intake {
         pending.is_counted = true;
         let appending = self.store(submission, reach, payload.memory);
         let holder = appending.instrument(context::append_span()).await;
-        let elapsed = self.clock.instant().saturating_duration_since(started_at);
-        self.metrics.append_seconds.observe(elapsed.as_secs_f64());
+        self.observe_append_since(started_at);
         match holder? {
             Holder::ThisGateway(stored) => {
                 let answer = stored.answer(route, spec, verified.format);
@@ -120,6 +124,11 @@ impl Intake {
                 Box::pin(self.wait_for_owner(submission, answer, later)).await
             }
         }
+    }
+
+    pub(super) fn observe_append_since(&self, started_at: Instant) {
+        let elapsed = self.clock.instant().saturating_duration_since(started_at);
+        self.metrics.append_seconds.observe(elapsed.as_secs_f64());
     }
 
     /// Holds an answer back for `response.after`, or else for `Prefer: wait`. `waited` is the part of the former's

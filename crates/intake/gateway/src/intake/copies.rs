@@ -4,10 +4,10 @@ use std::{borrow::Cow, time::Duration};
 
 use tokio::time::{sleep, timeout};
 
-use super::{confirm::AwaitedCopy, deliver::VerifiedRequest};
+use super::{confirm::AwaitedCopy, store::Submission};
 use crate::journals::OpenJournal;
 use api::{condition::Reason, ingestor::FORWARD_MESSAGE};
-use base::{Event, QueueId, blocking::run_blocking_if, planted};
+use base::{Event, Group, QueueId, blocking::run_blocking_if, planted};
 use decide::{
     forward::{
         self, CompiledQueue,
@@ -15,7 +15,7 @@ use decide::{
     },
     text::clip,
 };
-use endpoint::routes::{Route, Spec};
+use endpoint::routes::Spec;
 use journal::Appending;
 use outbound::forward::{IngestorTable as _, OpenWrite};
 use reports::facts::ForwardProblem;
@@ -77,48 +77,71 @@ impl OpenJournal {
         queues.iter().map(in_force).collect()
     }
 
+    pub(super) async fn queues_in_force<'a>(&self, spec: &'a Spec) -> Cow<'a, [CompiledQueue]> {
+        let queues = &*spec.forward_queues;
+        if queues.iter().any(|it| self.may_be_filtered_publisher(it)) {
+            return Box::pin(self.without_publishers_filters(queues))
+                .await
+                .into();
+        }
+        queues.into()
+    }
+
+    /// Evaluates the expressions of `queues`, and reports those that fail.
+    pub(super) fn group_with_copies(
+        &self,
+        event: Event,
+        queues: &[CompiledQueue],
+        submission: Submission<'_>,
+    ) -> Group {
+        let arrival = Arrival::Request(submission.verified.request_id);
+        let records = EventRecords::new(event, arrival, queues, submission.spec.only_forwards);
+        self.report_failed_expressions(&records.errors);
+        records.group
+    }
+
+    /// Lets a write that hangs hold up only the lanes of its copies.
+    pub(super) fn note_lanes(&self, open_write: Option<&OpenWrite>, copies: &[Event]) {
+        // Only a stored journal has a lease to lose.
+        if let Some(write) = open_write.filter(|_| self.specs.is_some()) {
+            write.note_copies(copies);
+            if planted!(WriteInDoubtHoldsNoLane) {
+                write.note_copies(&[]);
+            }
+        }
+    }
+
     /// Returns the write of an event and its copies, the queues that get one, in the order of their positions, and
     /// the copy for which the sender waits.
     pub(super) async fn store_with_copies(
         &self,
         event: Event,
-        (route, spec): (&Route, &Spec),
-        verified: &VerifiedRequest<'_>,
+        submission: Submission<'_>,
         open_write: Option<&OpenWrite>,
     ) -> (Appending, Vec<QueueId>, Option<Box<AwaitedCopy>>) {
-        let mut queues = Cow::Borrowed(&*spec.forward_queues);
-        if queues.iter().any(|it| self.may_be_filtered_publisher(it)) {
-            queues = Box::pin(self.without_publishers_filters(&spec.forward_queues))
-                .await
-                .into();
-        }
-        let queues = &*queues;
-        let is_slow = event.body.len() > forward::LARGE_BODY && forward::reads_body(queues);
+        let endpoint = &submission.route.endpoint;
+        let queues = self.queues_in_force(submission.spec).await;
+        let is_slow = is_slow_to_read(&event, &queues);
         let lock = if is_slow {
             // This future is boxed, so that it doesn't enlarge that of every append.
-            Some(Box::pin(self.pools.large_body_lock.lock(&route.endpoint.namespace)).await)
+            Some(Box::pin(self.pools.large_body_lock.lock(&endpoint.namespace)).await)
         } else {
             None
         };
-        let arrival = Arrival::Request(verified.request_id);
-        let build = || EventRecords::new(event, arrival, queues, spec.only_forwards);
-        let EventRecords {
-            mut group, errors, ..
-        } = run_blocking_if(is_slow, build);
+        let build = || self.group_with_copies(event, &queues, submission);
+        let mut group = run_blocking_if(is_slow, build);
         drop(lock);
-        self.report_failed_expressions(&errors);
-        let after = route.endpoint.after.as_ref();
+        let after = endpoint.after.as_ref();
         let awaited = after.and_then(|(name, _)| AwaitedCopy::mark(&mut group, name));
-        // Only a stored journal has a lease to lose.
-        if let Some(write) = open_write.filter(|_| self.specs.is_some()) {
-            write.note_copies(&group.copies);
-            if planted!(WriteInDoubtHoldsNoLane) {
-                write.note_copies(&[]);
-            }
-        }
-        let storing = self.log.append(&group, verified.compressed_body.as_ref());
+        self.note_lanes(open_write, &group.copies);
+        let compressed_body = submission.verified.compressed_body.as_ref();
+        let storing = self.log.append(&group, compressed_body);
         let queued = group.copies.into_iter().skip(group.withheld.len());
         let queues = queued.map(|copy| copy.ingestor);
         (storing, queues.collect(), awaited.map(Box::new))
     }
+}
+
+pub(super) fn is_slow_to_read(event: &Event, queues: &[CompiledQueue]) -> bool {
+    event.body.len() > forward::LARGE_BODY && forward::reads_body(queues)
 }

@@ -2,10 +2,11 @@
 
 use std::{net::IpAddr, sync::Arc, time::Instant};
 
+use super::{confirm::AwaitedCopy, preview::Preview};
 use crate::{
     answer::ResponseFormat, body::BodyMemory, intake::store::Submission, journals::OpenJournal,
 };
-use base::{Event, Group, Key, KeyHash, RecordId, planted};
+use base::{Event, Group, Key, KeyHash, QueueId, RecordId, SpecDigest, planted};
 use endpoint::replay::{self, Changed, Delivery};
 use journal::{AppendError, Appended, CompressedBody, EarlierDelivery};
 use outbound::forward::{OpenWrite, PendingReply};
@@ -56,7 +57,25 @@ pub(super) struct Delivered {
     pub(super) pending_reply: Option<Box<PendingReply>>,
 }
 
+/// What a journal needs of a request once the write of its event has ended.
+pub(super) struct Sequel {
+    id: Arc<str>,
+    key: Option<KeyHash>,
+    is_duplicate_despite_body: bool,
+    /// The spec by which a repeat's dead letters are processed again, and the size of the body.
+    replay_by: (SpecDigest, usize),
+    preview: Option<Box<Preview>>,
+    /// The queues that get a copy, in the order of their positions.
+    pub(super) forward_queues: Vec<QueueId>,
+    awaited: Option<Box<AwaitedCopy>>,
+}
+
 impl Delivered {
+    pub(super) const fn with_same_body(mut self) -> Self {
+        self.has_other_body = false;
+        self
+    }
+
     fn with_pending_reply(mut self, pending: Option<Box<PendingReply>>) -> Self {
         if let Some((pending, copy)) = pending.zip(self.awaited_copy) {
             pending.set_copy(copy);
@@ -88,6 +107,13 @@ impl VerifiedRequest<'_> {
 
     pub(super) fn key(&self) -> Option<KeyHash> {
         self.event.key.map(|it| it.hash)
+    }
+
+    pub(super) fn delivery(&self) -> Delivery {
+        Delivery {
+            event_id: Arc::clone(&self.event.event_id),
+            key: self.key(),
+        }
     }
 }
 
@@ -132,10 +158,7 @@ impl OpenJournal {
                     .register(key, deadline),
             ))
         };
-        let delivery = Delivery {
-            event_id: Arc::clone(&verified.event.event_id),
-            key: verified.key(),
-        };
+        let delivery = verified.delivery();
         let mut pending = register(&delivery);
         let (appended, memory) = self.append(delivery, submission, memory).await;
         let is_conflict = matches!(appended, Err(AppendError::Conflict(_)));
@@ -158,73 +181,83 @@ impl OpenJournal {
         submission: Submission<'_>,
         memory: Option<BodyMemory>,
     ) -> AppendOutcome {
-        let Submission {
-            route,
-            spec,
-            verified,
-            ..
-        } = submission;
-        let key = delivery.key;
         let event = submission.event(delivery);
-        let is_duplicate_despite_body = verified.on_changed_body == Changed::Same;
-        let store = Arc::clone(self);
-        let id = Arc::clone(&event.event_id);
-        let mut preview = self.preview(&event, &route.endpoint.title);
-        if let Some(preview) = &mut preview {
-            preview.request_id = verified.request_id.map(Box::from);
-        }
+        let mut sequel = self.sequel_of(&event, submission);
         let open_write = self.begin_write(submission);
-        let (storing, forward_queues, awaited) = if spec.forward_queues.is_empty() {
-            let group = Group::new(Vec::new(), event);
-            (self.log.append(&group, None), Vec::new(), None)
+        let storing;
+        if submission.spec.forward_queues.is_empty() {
+            storing = self.log.append(&Group::from(event), None);
         } else {
-            Box::pin(self.store_with_copies(event, (route, spec), verified, open_write.as_ref()))
-                .await
-        };
-        let replay_by = (spec.digest, verified.event.body.len());
+            (storing, sequel.forward_queues, sequel.awaited) =
+                Box::pin(self.store_with_copies(event, submission, open_write.as_ref())).await;
+        }
+        let journal = Arc::clone(self);
         let appending = Box::pin(async move {
             let stored = storing.await;
             drop(open_write);
-            let concluding = async {
-                let has_other_body = matches!(stored, Err(AppendError::Conflict(_)));
-                let (first_record, earlier) = match stored {
-                    Ok(Appended::Accepted(record)) => (record, None),
-                    Ok(Appended::Replayed(earlier)) => (earlier.record, Some(earlier)),
-                    Err(AppendError::Conflict(earlier)) if is_duplicate_despite_body => {
-                        (earlier.record, Some(earlier))
-                    }
-                    Err(error) => return Err(error),
-                };
-                let is_repeat = earlier.is_some();
-                // These futures are boxed, because they are rarely needed and would enlarge that of every append.
-                let outcome = match earlier {
-                    Some(earlier) => Box::pin(store.revive(earlier, replay_by)).await?,
-                    None => StoreOutcome::Stored(first_record, id),
-                };
-                let (record, is_duplicate) = store.count(&outcome);
-                if let Some(preview) = preview {
-                    store.show(*preview, record, is_duplicate, forward_queues);
-                }
-                let awaited_copy = match awaited {
-                    Some(it) if is_repeat => Some(Box::pin(it.find_or_store(&store)).await?),
-                    Some(it) => Some(it.record_before(first_record)),
-                    None => None,
-                };
-                Ok(Delivered {
-                    outcome,
-                    first_record,
-                    is_repeat,
-                    key,
-                    has_other_body,
-                    awaited_copy,
-                    pending_reply: None,
-                })
-            };
-            let delivered = concluding.await;
-            (delivered, memory)
+            (journal.follow_write(stored, sequel).await, memory)
         });
         self.despite_hang_up(appending, |(result, _)| result.is_err())
             .await
+    }
+
+    /// The result has no queues and no awaited copy yet.
+    pub(super) fn sequel_of(&self, event: &Event, submission: Submission<'_>) -> Sequel {
+        let verified = submission.verified;
+        let mut preview = self.preview(event, &submission.route.endpoint.title);
+        if let Some(preview) = &mut preview {
+            preview.request_id = verified.request_id.map(Box::from);
+        }
+        Sequel {
+            id: Arc::clone(&event.event_id),
+            key: event.key.map(|it| it.hash),
+            is_duplicate_despite_body: verified.on_changed_body == Changed::Same,
+            replay_by: (event.spec, event.body.len()),
+            preview,
+            forward_queues: Vec::new(),
+            awaited: None,
+        }
+    }
+
+    /// Counts and shows an event whose write has ended, and revives the dead letters of a repeat.
+    pub(super) async fn follow_write(
+        self: &Arc<Self>,
+        stored: Result<Appended, AppendError>,
+        sequel: Sequel,
+    ) -> Result<Delivered, AppendError> {
+        let has_other_body = matches!(stored, Err(AppendError::Conflict(_)));
+        let (first_record, earlier) = match stored {
+            Ok(Appended::Accepted(record)) => (record, None),
+            Ok(Appended::Replayed(earlier)) => (earlier.record, Some(earlier)),
+            Err(AppendError::Conflict(earlier)) if sequel.is_duplicate_despite_body => {
+                (earlier.record, Some(earlier))
+            }
+            Err(error) => return Err(error),
+        };
+        let is_repeat = earlier.is_some();
+        // These futures are boxed, because they are rarely needed and would enlarge that of every append.
+        let outcome = match earlier {
+            Some(earlier) => Box::pin(self.revive(earlier, sequel.replay_by)).await?,
+            None => StoreOutcome::Stored(first_record, sequel.id),
+        };
+        let (record, is_duplicate) = self.count(&outcome);
+        if let Some(preview) = sequel.preview {
+            self.show(*preview, record, is_duplicate, sequel.forward_queues);
+        }
+        let awaited_copy = match sequel.awaited {
+            Some(it) if is_repeat => Some(Box::pin(it.find_or_store(self)).await?),
+            Some(it) => Some(it.record_before(first_record)),
+            None => None,
+        };
+        Ok(Delivered {
+            outcome,
+            first_record,
+            is_repeat,
+            key: sequel.key,
+            has_other_body,
+            awaited_copy,
+            pending_reply: None,
+        })
     }
 
     /// Makes later ordered events in all journals wait for a request, until the result is dropped.

@@ -66,6 +66,7 @@ impl Submission<'_> {
             namespace: self.route.endpoint.namespace.clone(),
             output,
             event: self.event(delivered.delivery()),
+            siblings: Vec::new(),
             apart: verified.on_changed_body == Changed::Other,
             rewritten: verified.on_changed_body == Changed::Same,
             request_id: verified.request_id.map(str::to_owned),
@@ -113,9 +114,10 @@ impl<'a> VerifiedRequest<'a> {
         })
     }
 
-    pub(super) fn of_second_copy(copy: &'a SecondCopy) -> Self {
+    /// `event` is that of the copy, or one of its siblings.
+    pub(super) fn of_second_copy(copy: &'a SecondCopy, event: &Event) -> Self {
         Self {
-            event: copy.event.clone(),
+            event: event.clone(),
             compressed_body: None,
             on_changed_body: changed_by(copy.rewritten, copy.apart),
             client: None,

@@ -6,11 +6,16 @@
 //! | is finished within 0.7 s | 2xx |
 //! | is synced by a second gateway | 2xx |
 //! | is on this volume alone | 503, and the event is still delivered |
+//!
+//! The parts of a batch pass together: they share one wait, and those that are unfinished share one second copy.
 
 mod outputs;
 mod promises;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::FutureExt as _;
 use tokio::time::{sleep, timeout};
@@ -20,6 +25,7 @@ use self::promises::PromiseState;
 pub(crate) use self::promises::Promises;
 use super::{
     Intake,
+    batch::PartsMemory,
     confirm::not_delivered_problem,
     deliver::Delivered,
     store::{NotStored, POLL_INTERVAL, Stored, Submission, could_overtake},
@@ -87,11 +93,30 @@ impl Intake {
         &self,
         submission: Submission<'_>,
     ) -> Result<Stored, NotStored> {
+        self.wait_for_earlier_copies(submission).await;
+        let delivering = self.local.deliver(submission, None);
+        self.conclude(&self.local, submission.route, delivering.await)
+    }
+
+    /// Does the same for the parts of a batch. Returns a result for each that was begun.
+    pub(super) async fn store_parts_locally_in_order(
+        &self,
+        parts: &[Submission<'_>],
+        memory: &PartsMemory,
+    ) -> Vec<Result<Stored, NotStored>> {
+        let Some(&first) = parts.first() else {
+            return Vec::new();
+        };
+        self.wait_for_earlier_copies(first).await;
+        let results = self.local.deliver_parts(parts, first.spec, memory).await;
+        let conclude = |result| self.conclude(&self.local, first.route, result);
+        results.into_iter().map(conclude).collect()
+    }
+
+    async fn wait_for_earlier_copies(&self, submission: Submission<'_>) {
         while could_overtake(&self.local, submission, STORE_TIMEOUT) {
             sleep(POLL_INTERVAL).await;
         }
-        let delivering = self.local.deliver(submission, None);
-        self.conclude(&self.local, submission.route, delivering.await)
     }
 
     async fn pass_gate(
@@ -108,79 +133,143 @@ impl Intake {
             stored.await_outcome_from_now();
         }
         let delivered = &stored.delivered;
-        let (position, is_repeat) = (delivered.first_record.position, delivered.is_repeat);
-        if !is_repeat {
-            self.promises.note_new(position);
-        }
+        self.note_if_new(delivered);
         drop(turn);
-        let is_settled = match self.promises.state_of(position) {
+        let held = Held {
+            submission,
+            delivered,
+        };
+        self.hold(ring, vec![held]).await?;
+        Ok(stored)
+    }
+
+    /// Stores the parts of a batch in the local journal, and passes the gate with all of them.
+    pub(super) async fn pass_gate_with_parts(
+        &self,
+        ring: &Arc<Ring>,
+        parts: &[Submission<'_>],
+        memory: &PartsMemory,
+    ) -> Result<Vec<Stored>, NotStored> {
+        let keys = parts.iter().filter_map(|it| it.verified.key()).collect();
+        let turns = self.promises.turns_of(keys).await;
+        let results = self.store_parts_locally_in_order(parts, memory).await;
+        // The parts before a refusal stay, and must not count as promised when their sender repeats them.
+        for stored in results.iter().flatten() {
+            self.note_if_new(&stored.delivered);
+        }
+        drop(turns);
+        let stored = results.into_iter().collect::<Result<Vec<_>, _>>()?;
+        let held = (parts.iter().zip(&stored))
+            .map(|(&submission, stored)| Held {
+                submission,
+                delivered: &stored.delivered,
+            })
+            .collect();
+        self.hold(ring, held).await?;
+        Ok(stored)
+    }
+
+    fn note_if_new(&self, delivered: &Delivered) {
+        if !delivered.is_repeat {
+            self.promises.note_new(delivered.first_record.position);
+        }
+    }
+
+    fn is_settled(&self, delivered: &Delivered) -> bool {
+        let is_repeat = delivered.is_repeat;
+        let is_settled = match self.promises.state_of(delivered.first_record.position) {
             PromiseState::Promised => true,
             PromiseState::Unpromised => false,
             // A copy of an old event would only make a duplicate, and perhaps behind newer events.
             PromiseState::Unknown => is_repeat && self.choice.accepts_into_store(),
         };
-        if is_settled
+        is_settled
             || planted!(AnswersWithoutCopy)
             || (is_repeat && planted!(RepeatIsAnsweredAtOnce))
-        {
-            return Ok(stored);
-        }
-        let held = Held {
-            submission,
-            delivered,
-        };
-        match self.make_safe(ring, held).await {
-            Ok(answer) => {
-                // Its copy for `response.after` may still wait, and the Ingestor may lose that field.
-                if answer != LocalAnswer::Finished || delivered.awaited_copy.is_none() {
-                    self.promises.note_promised(position);
-                }
-                self.metrics.count_local_answer(answer);
-                Ok(stored)
-            }
-            Err(why) => {
-                self.metrics.count_local_answer(LocalAnswer::Refused);
-                Err(NotStored::OnOneVolume(not_delivered_problem(format!(
-                    "the store is away, and the event is only on this gateway's volume; it is still delivered. {why}"
-                ))))
-            }
-        }
     }
 
-    /// Returns why the event may be acknowledged, or why it has got no second copy.
-    async fn make_safe(&self, ring: &Arc<Ring>, held: Held<'_>) -> Result<LocalAnswer, String> {
+    /// Ends when all events of one request may be acknowledged, or with its refusal.
+    async fn hold(&self, ring: &Arc<Ring>, mut events: Vec<Held<'_>>) -> Result<(), NotStored> {
+        events.retain(|it| !self.is_settled(it.delivered));
+        let mut unfinished = events.clone();
+        let result = self.make_safe(ring, &mut unfinished).await;
+        let answer = *result.as_ref().unwrap_or(&LocalAnswer::Refused);
+        self.metrics.count_local_answers(answer, unfinished.len());
+        let finished_early = events.len() - unfinished.len();
+        (self.metrics).count_local_answers(LocalAnswer::Finished, finished_early);
+        if let Err(why) = result {
+            return Err(NotStored::OnOneVolume(not_delivered_problem(format!(
+                "the store is away, and the event is only on this gateway's volume; it is still delivered. {why}"
+            ))));
+        }
+        for Held { delivered, .. } in events {
+            // Its copy for `response.after` may still wait, and the Ingestor may lose that field.
+            if answer != LocalAnswer::Finished || delivered.awaited_copy.is_none() {
+                self.promises.note_promised(delivered.first_record.position);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns why the events may be acknowledged, or why they have got no second copy. Those that have finished in
+    /// time need none, and are taken out of `events`.
+    async fn make_safe(
+        &self,
+        ring: &Arc<Ring>,
+        events: &mut Vec<Held<'_>>,
+    ) -> Result<LocalAnswer, String> {
+        let Some(&Held { submission, .. }) = events.first() else {
+            return Ok(LocalAnswer::Finished);
+        };
         let deadline = self.clock.instant() + FINISH_WITHIN;
-        let outputs = self.read_outputs(held.submission, deadline).await;
+        let outputs = self.read_outputs(submission, deadline).await;
         if outputs.as_ref().is_ok_and(|it| it.forbid_repeats) && !planted!(CopiesCommand) {
             return Ok(LocalAnswer::Exempt);
         }
         // The fan-out only writes to the same volume.
         let is_shared = outputs.as_ref().is_ok_and(|it| it.are_shared);
         let can_finish = !is_shared || planted!(FanOutCountsAsFinished);
-        let finishes = async |patience| {
-            let finishing = timeout(self.time_until(deadline), self.finishes(held, patience));
-            can_finish && finishing.await == Ok(true)
-        };
-        if finishes(Patience::OnlyIfQuick).await {
+        if can_finish
+            && self
+                .all_finish(events, Patience::OnlyIfQuick, deadline)
+                .await
+        {
             return Ok(LocalAnswer::Finished);
         }
+        // A copy of only some ordered parts could end a key with an older one.
+        if can_finish && !self.has_ordered_output(submission.route, submission.spec) {
+            events.retain(|it| !self.is_finished(*it));
+        }
+        let Some((first, siblings)) = events.split_first() else {
+            return Ok(LocalAnswer::Finished);
+        };
         let copied = match outputs {
-            Ok(outputs) => self.copy(ring, held, outputs).await,
+            Ok(outputs) => self.copy(ring, *first, siblings, outputs).await,
             Err(why) => Err(format!(
                 "It got no second copy, since a Destination may forbid repeats: {why}"
             )),
         };
         match copied {
             Ok(()) => Ok(LocalAnswer::Copied),
-            Err(_) if finishes(Patience::Any).await => Ok(LocalAnswer::Finished),
+            Err(_) if can_finish && self.all_finish(events, Patience::Any, deadline).await => {
+                Ok(LocalAnswer::Finished)
+            }
             Err(why) => Err(why),
         }
     }
 
-    async fn copy(&self, ring: &Arc<Ring>, held: Held<'_>, outputs: Outputs) -> Result<(), String> {
-        let manifest = self.manifests.get(&held.submission.route.ingestor);
+    async fn copy(
+        &self,
+        ring: &Arc<Ring>,
+        first: Held<'_>,
+        siblings: &[Held<'_>],
+        outputs: Outputs,
+    ) -> Result<(), String> {
+        let manifest = self.manifests.get(&first.submission.route.ingestor);
         let manifest = manifest.ok_or("It got no second copy, since the endpoint has closed")?;
-        let copy = (held.submission).to_second_copy(held.delivered, manifest.digests.output);
+        let mut copy = (first.submission).to_second_copy(first.delivered, manifest.digests.output);
+        let as_stored = |it: &Held<'_>| it.submission.event(it.delivered.delivery());
+        copy.siblings = siblings.iter().map(as_stored).collect();
         // A subscriber may be ordered.
         let keeps_order = manifest.has_ordered_entry || outputs.are_shared;
         let ring = Arc::clone(ring);
@@ -191,6 +280,22 @@ impl Intake {
             return Ok(());
         }
         (keeping.await).map_err(|why| format!("No other gateway took a second copy: {why}"))
+    }
+
+    async fn all_finish(&self, events: &[Held<'_>], patience: Patience, deadline: Instant) -> bool {
+        let finishing = async {
+            for &held in events {
+                if !self.finishes(held, patience).await {
+                    return false;
+                }
+            }
+            true
+        };
+        timeout(self.time_until(deadline), finishing).await == Ok(true)
+    }
+
+    fn is_finished(&self, held: Held<'_>) -> bool {
+        self.remains(held).is_some_and(|it| it.is_empty()) && !self.has_shared_queue(held)
     }
 
     /// Waits until nothing of the event is left in the local journal. False: that won't be soon.

@@ -2,24 +2,64 @@
 
 mod waits;
 
-use std::sync::Arc;
+use std::{iter, sync::Arc};
 
 use futures::FutureExt as _;
 
 pub(crate) use self::waits::CopyNotice;
 use self::waits::{Waits, wait};
 use super::{
+    Intake,
     deliver::VerifiedRequest,
     owner::{OTHER_MANIFEST, RingOwner},
-    store::{Submission, may_be_ordered, open_spec},
+    store::{NotStored, Submission, may_be_ordered, open_spec},
 };
 use crate::metrics::LocalReason;
 use base::planted;
-use endpoint::problem::Problem;
-use region::ring::{CopyBody, SecondCopy};
+use endpoint::{
+    problem::Problem,
+    routes::{Route, Spec},
+};
+use region::ring::{CopyBody, CopyRest, SecondCopy};
 
 /// Room in the local journal below which a gateway offers to take no copies: that of an event of the default limit.
 const MIN_ROOM_BYTES: u64 = 1 << 20;
+
+impl Intake {
+    async fn store_second_copy(
+        &self,
+        route: &Arc<Route>,
+        spec: &Spec,
+        copy: &SecondCopy,
+    ) -> Result<(), NotStored> {
+        let requests: Vec<_> = (iter::once(&copy.event).chain(&copy.siblings))
+            .map(|it| VerifiedRequest::of_second_copy(copy, it))
+            .collect();
+        let began_at = self.clock.instant();
+        let parts: Vec<_> = (requests.iter())
+            .map(|verified| Submission {
+                route,
+                spec,
+                verified,
+                began_at,
+            })
+            .collect();
+        let results = if let [only] = parts[..] {
+            vec![self.store_locally_in_order(only).await]
+        } else {
+            self.store_parts_locally_in_order(&parts, &None).await
+        };
+        for result in results {
+            let delivered = result?.delivered;
+            if !delivered.is_repeat {
+                self.promises
+                    .note_second_copy(delivered.first_record.position);
+                self.metrics.count_local_event(LocalReason::SecondCopy);
+            }
+        }
+        Ok(())
+    }
+}
 
 impl RingOwner {
     /// Readiness must not decide this: a slow store takes it from all gateways at once, just when copies are needed.
@@ -48,7 +88,7 @@ impl RingOwner {
         Ok(())
     }
 
-    /// `copy` lacks its body. Later ordered events wait for it from now on, however long that takes to arrive.
+    /// `copy` lacks its body and its siblings. Later ordered events wait for it from now on, however long that takes to arrive.
     pub(super) async fn keep_or_refuse(
         &self,
         mut copy: SecondCopy,
@@ -69,11 +109,15 @@ impl RingOwner {
         let open_write = intake.local.begin_write(Submission {
             route: &route,
             spec: &spec,
-            verified: &VerifiedRequest::of_second_copy(&copy),
+            verified: &VerifiedRequest::of_second_copy(&copy, &copy.event),
             began_at: intake.clock.instant(),
         });
-        let (body, memory) = body.await?;
-        copy.event.body = body;
+        let CopyRest {
+            body,
+            siblings,
+            memory,
+        } = body.await?;
+        (copy.event.body, copy.siblings) = (body, siblings);
         let waits = if may_be_ordered(&intake.local, &spec) {
             intake.prepare_for_ordered_copy(copy.event.accepted_at)
         } else {
@@ -82,24 +126,9 @@ impl RingOwner {
         let storing = async move {
             let _held = (ring_write, open_write, memory);
             wait(waits.before_write).await;
-            let submission = Submission {
-                route: &route,
-                spec: &spec,
-                verified: &VerifiedRequest::of_second_copy(&copy),
-                began_at: intake.clock.instant(),
-            };
-            let result = intake.store_locally_in_order(submission).await;
+            let result = intake.store_second_copy(&route, &spec, &copy).await;
             wait(waits.before_answer).await;
-            match result {
-                Ok(stored) if stored.delivered.is_repeat => Ok(()),
-                Ok(stored) => {
-                    let position = stored.delivered.first_record.position;
-                    intake.promises.note_second_copy(position);
-                    intake.metrics.count_local_event(LocalReason::SecondCopy);
-                    Ok(())
-                }
-                Err(not_stored) => Err(Problem::from(not_stored).explained().1.to_owned()),
-            }
+            result.map_err(|not_stored| Problem::from(not_stored).explained().1.to_owned())
         };
         let local = &self.intake.local;
         if planted!(KeeperAnswersBeforeSync) {

@@ -64,6 +64,21 @@ pub(super) struct OtherOwner {
     event: Box<RingEvent>,
 }
 
+impl OtherOwner {
+    /// Returns the bytes that the ring counts for the request while it is under way.
+    pub(super) fn event_bytes(&self) -> u32 {
+        self.event.size()
+    }
+}
+
+/// What has come of asking an owner.
+pub(super) enum Handover {
+    Stored(SenderAnswer, Option<LaterAnswer>),
+    Conflict,
+    /// This gateway must store the request, within this reach.
+    Failed(Reach),
+}
+
 fn answer_of(owners: SenderAnswer, route: &Route, format: ResponseFormat) -> Answer {
     Answer {
         status: if owners.created {
@@ -136,27 +151,42 @@ impl Intake {
     async fn ask_owner(
         self: &Arc<Self>,
         submission: Submission<'_>,
-        OtherOwner {
+        owner: &OtherOwner,
+        memory: Option<BodyMemory>,
+    ) -> Result<Holder, NotStored> {
+        let reach = match self.try_owner(submission, owner).await {
+            Handover::Stored(answer, later) => {
+                let answer = answer_of(answer, submission.route, submission.verified.format);
+                return Ok(Holder::Owner(answer, later));
+            }
+            Handover::Conflict => return Err(NotStored::Conflict),
+            Handover::Failed(reach) => reach,
+        };
+        // This future is boxed, so that it doesn't enlarge that of every hand-over.
+        let storing = Box::pin(self.store_here(submission, reach, memory));
+        storing.await.map(Holder::ThisGateway)
+    }
+
+    pub(super) async fn try_owner(
+        &self,
+        submission: Submission<'_>,
+        owner: &OtherOwner,
+    ) -> Handover {
+        let OtherOwner {
             joined,
             peer,
             event,
-        }: &OtherOwner,
-        memory: Option<BodyMemory>,
-    ) -> Result<Holder, NotStored> {
-        let (route, verified) = (submission.route, submission.verified);
+        } = owner;
         let wait_in_stall = self.time_left_in_stall(submission.began_at);
         let outcome = peer.store(&joined.ring, event, wait_in_stall).await;
         let (reason, why) = match outcome {
             OwnerOutcome::Stored(answer, later) => {
                 joined.handed_over.inc();
-                return Ok(Holder::Owner(
-                    answer_of(answer, route, verified.format),
-                    later,
-                ));
+                return Handover::Stored(answer, later);
             }
             OwnerOutcome::Conflict => {
                 joined.handed_over.inc();
-                return Err(NotStored::Conflict);
+                return Handover::Conflict;
             }
             OwnerOutcome::Refused(why) => (FallbackReason::Refused, Some(why)),
             OwnerOutcome::Congested => (FallbackReason::Congested, None),
@@ -164,19 +194,14 @@ impl Intake {
             OwnerOutcome::TimedOut => (FallbackReason::Timeout, None),
             OwnerOutcome::Stalled => (FallbackReason::StoreStalled, None),
         };
-        debug!(ingestor = %route.endpoint.title, reason = reason.label(), why, "an event is stored here instead of at its owner");
+        debug!(ingestor = %submission.route.endpoint.title, reason = reason.label(), why, "an event is stored here instead of at its owner");
         joined.fallback_reasons.count(reason);
         joined.fallback.inc();
-        let reach =
-            if reason == FallbackReason::StoreStalled && !planted!(StalledOwnerMeansOwnJournal) {
-                // This gateway has the same store. Trying it would cost the sender as long again, and make a third copy.
-                Reach::Local
-            } else {
-                Reach::Gateway
-            };
-        // This future is boxed, so that it doesn't enlarge that of every hand-over.
-        let storing = Box::pin(self.store_here(submission, reach, memory));
-        storing.await.map(Holder::ThisGateway)
+        if reason == FallbackReason::StoreStalled && !planted!(StalledOwnerMeansOwnJournal) {
+            // This gateway has the same store. Trying it would cost the sender as long again, and make a third copy.
+            return Handover::Failed(Reach::Local);
+        }
+        Handover::Failed(Reach::Gateway)
     }
 
     /// Waits for the owner's answer to a sender that waits. If the owner goes away first, a sender with `Prefer: wait`

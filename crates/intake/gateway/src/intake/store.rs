@@ -150,19 +150,24 @@ impl Intake {
                 result => return result,
             }
         };
-        if !self.choice.may_use_local() {
-            return Err(NotStored::StoreUnavailable(reason));
-        }
-        // Counted first, because the append goes on without this future if the sender hangs up.
-        if self.choice.has_store() {
-            self.metrics.count_local_event(reason);
-        }
+        self.admit_to_local_journal(reason)?;
         // The sink of drills only counts its events.
         if let Some(ring) = self.gate().filter(|_| reason != LocalReason::Stopping) {
             return Box::pin(self.store_behind_gate(ring, submission, memory)).await;
         }
         let delivering = self.local.deliver(submission, memory);
         self.conclude(&self.local, submission.route, delivering.await)
+    }
+
+    /// Counts an event before its append, which goes on without the caller if the sender hangs up.
+    pub(super) fn admit_to_local_journal(&self, reason: LocalReason) -> Result<(), NotStored> {
+        if !self.choice.may_use_local() {
+            return Err(NotStored::StoreUnavailable(reason));
+        }
+        if self.choice.has_store() {
+            self.metrics.count_local_event(reason);
+        }
+        Ok(())
     }
 
     async fn store_remotely(
@@ -186,9 +191,6 @@ impl Intake {
         reach: Reach,
         memory: &mut Option<BodyMemory>,
     ) -> Result<Stored, NotStored> {
-        // The sink of drills is served after the gateway has released its journal for good.
-        let is_last_sink =
-            self.draining.is_cancelled() && submission.route.endpoint.name == api::drill::SINK;
         loop {
             if let Some(own) = self.choice.accepting() {
                 match self.append(&own, submission, reach, memory).await {
@@ -196,17 +198,28 @@ impl Intake {
                     result => return result,
                 }
             }
-            if is_last_sink {
-                return Err(NotStored::StoreUnavailable(LocalReason::Stopping));
-            }
-            if reach == Reach::Owner || self.choice.is_stalled() {
-                return Err(NotStored::StoreUnavailable(LocalReason::StoreStalled));
-            }
-            if self.clock.instant() >= submission.began_at + HAND_BACK_TIMEOUT {
-                return Err(NotStored::Moved);
-            }
-            sleep(POLL_INTERVAL).await;
+            self.wait_for_own_journal(submission, reach).await?;
         }
+    }
+
+    /// Waits a moment for the gateway's own stored journal, or returns why the request must wait no longer.
+    pub(super) async fn wait_for_own_journal(
+        &self,
+        submission: Submission<'_>,
+        reach: Reach,
+    ) -> Result<(), NotStored> {
+        // The sink of drills is served after the gateway has released its journal for good.
+        if self.draining.is_cancelled() && submission.route.endpoint.name == api::drill::SINK {
+            return Err(NotStored::StoreUnavailable(LocalReason::Stopping));
+        }
+        if reach == Reach::Owner || self.choice.is_stalled() {
+            return Err(NotStored::StoreUnavailable(LocalReason::StoreStalled));
+        }
+        if self.clock.instant() >= submission.began_at + HAND_BACK_TIMEOUT {
+            return Err(NotStored::Moved);
+        }
+        sleep(POLL_INTERVAL).await;
+        Ok(())
     }
 
     /// Returns the journal of this gateway that has an earlier delivery with the request's key.
@@ -219,6 +232,17 @@ impl Intake {
         open.chain([&self.local]).find(remembers).cloned()
     }
 
+    /// Returns the adopted or local journal to which a repeated delivery belongs.
+    pub(super) fn other_remembering_journal(&self, it: Submission<'_>) -> Option<Arc<OpenJournal>> {
+        // Only the ring and the regions keep a repeat here because of an earlier delivery.
+        if self.ring.get().is_none() && it.route.endpoint.placement.is_none() {
+            return None;
+        }
+        let other = self.remembering_journal(it)?;
+        let is_own = self.choice.own().is_some_and(|own| own.id == other.id);
+        (other.is_available() && !is_own).then_some(other)
+    }
+
     /// Gives a repeated delivery to the adopted or local journal that remembers it, since the gateway's own stored
     /// journal would take it for new. `None`: the request must be stored as usual.
     async fn repeat_in_other_journal(
@@ -227,14 +251,7 @@ impl Intake {
         reach: Reach,
         memory: &mut Option<BodyMemory>,
     ) -> Option<Result<Stored, NotStored>> {
-        // Only the ring and the regions keep a repeat here because of an earlier delivery.
-        if self.ring.get().is_none() && submission.route.endpoint.placement.is_none() {
-            return None;
-        }
-        let other = self.remembering_journal(submission)?;
-        if !other.is_available() || self.choice.own().is_some_and(|it| it.id == other.id) {
-            return None;
-        }
+        let other = self.other_remembering_journal(submission)?;
         // Such a journal must get no new event, which another body is for some senders.
         let mut verified = submission.verified.clone();
         let may_be_new = verified.on_changed_body == Changed::Other;
@@ -267,32 +284,42 @@ impl Intake {
         // Another gateway may acknowledge the event at any time, also while this one still waits to begin its write.
         let _open_write = (reach == Reach::Owner).then(|| journal.begin_write(submission));
         let appending = async {
-            let spec = &recorded_spec(journal, submission).await?;
-            let recorded = Submission { spec, ..submission };
-            while could_overtake(journal, recorded, STALL_TIMEOUT) {
-                sleep(POLL_INTERVAL).await;
-            }
-            match journal.deliver(recorded, memory.take()).await {
-                Err(AppendError::Closing) => Err(NotStored::Moved),
-                Err(AppendError::Disk(_)) if !journal.is_available() => Err(NotStored::Moved),
-                Err(AppendError::NoSpace | AppendError::Disk(_)) => {
-                    Err(NotStored::StoreUnavailable(LocalReason::WriteFailed))
-                }
-                result => self.conclude(journal, submission.route, result),
-            }
-        };
-        let stalls = async {
-            sleep(self.time_left_in_stall(submission.began_at)).await;
-            while (journal.is_available() || self.choice.does_store_work())
-                && !planted!(WaitingCountsAsStall)
-            {
-                sleep(POLL_INTERVAL).await;
-            }
+            let spec = &spec_when_ready(journal, submission).await?;
+            let delivering = journal.deliver(Submission { spec, ..submission }, memory.take());
+            self.conclude_in_store(journal, submission.route, delivering.await)
         };
         tokio::select! {
             biased;
             result = appending => result,
-            () = stalls, if reach != Reach::Owner => Err(NotStored::StoreUnavailable(LocalReason::StoreStalled)),
+            stall = self.stall(journal, submission.began_at), if reach != Reach::Owner => Err(stall),
+        }
+    }
+
+    /// Ends when a request must give up its write to a stored journal.
+    pub(super) async fn stall(&self, journal: &OpenJournal, began_at: Instant) -> NotStored {
+        sleep(self.time_left_in_stall(began_at)).await;
+        while (journal.is_available() || self.choice.does_store_work())
+            && !planted!(WaitingCountsAsStall)
+        {
+            sleep(POLL_INTERVAL).await;
+        }
+        NotStored::StoreUnavailable(LocalReason::StoreStalled)
+    }
+
+    /// Like [`Intake::conclude`], for a stored journal, after whose failure another journal may take the event.
+    pub(super) fn conclude_in_store(
+        &self,
+        journal: &Arc<OpenJournal>,
+        route: &Route,
+        result: Result<Delivered, AppendError>,
+    ) -> Result<Stored, NotStored> {
+        match result {
+            Err(AppendError::Closing) => Err(NotStored::Moved),
+            Err(AppendError::Disk(_)) if !journal.is_available() => Err(NotStored::Moved),
+            Err(AppendError::NoSpace | AppendError::Disk(_)) => {
+                Err(NotStored::StoreUnavailable(LocalReason::WriteFailed))
+            }
+            result => self.conclude(journal, route, result),
         }
     }
 
@@ -353,6 +380,18 @@ pub(super) fn may_be_ordered(journal: &OpenJournal, spec: &Spec) -> bool {
         journal.statuses.entry_policy(&queue.id).order == EntryOrder::Ordered
             || journal.fan_out.is_shared(&queue.id) == Some(true)
     })
+}
+
+/// Returns the spec that a stored journal has recorded, once the request can overtake no earlier one there.
+pub(super) async fn spec_when_ready(
+    journal: &OpenJournal,
+    it: Submission<'_>,
+) -> Result<Spec, NotStored> {
+    let spec = recorded_spec(journal, it).await?;
+    while could_overtake(journal, Submission { spec: &spec, ..it }, STALL_TIMEOUT) {
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(spec)
 }
 
 async fn recorded_spec(journal: &OpenJournal, it: Submission<'_>) -> Result<Spec, NotStored> {

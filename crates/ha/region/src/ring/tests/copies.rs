@@ -56,8 +56,8 @@ impl RingHost for Gateway {
         body: CopyBody<'a>,
     ) -> BoxFuture<'a, Result<(), String>> {
         Box::pin(async move {
-            let (body, _memory) = body.await?;
-            copy.event.body = body;
+            let rest = body.await?;
+            (copy.event.body, copy.siblings) = (rest.body, rest.siblings);
             self.asked.lock().push((self.name, copy));
             match self.conduct {
                 Conduct::IsFull => Err("it is full".to_owned()),
@@ -140,6 +140,7 @@ fn copy(id: &str, key: Option<KeyHash>, bytes: usize) -> SecondCopy {
             query: "q=1".into(),
             ..new_event(ingestor, id.into(), key, PayloadDigest([3; 32]), body)
         },
+        siblings: Vec::new(),
         apart: true,
         rewritten: false,
         request_id: Some("request".to_owned()),
@@ -158,6 +159,18 @@ async fn a_copy_arrives_whole_with_its_time_whatever_its_size_and_without_a_key(
         caller.keep(&copy, true).await.unwrap();
         assert!(asked.lock().pop() == Some(("peer", copy)), "{bytes} bytes");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_parts_of_a_batch_arrive_as_one_copy_in_their_order() {
+    let (caller, asked) = start(&[("peer", "b", Conduct::Keeps)]).await;
+    let sibling = |(n, bytes)| copy(&format!("part-{n}"), Some(KeyHash([n; 16])), bytes).event;
+    let batch = SecondCopy {
+        siblings: (0..).zip([10, 600_000, 0, 10]).map(sibling).collect(),
+        ..copy("first", None, 600_000)
+    };
+    caller.keep(&batch, true).await.unwrap();
+    assert!(*asked.lock() == [("peer", batch)]);
 }
 
 #[tokio::test(start_paused = true)]

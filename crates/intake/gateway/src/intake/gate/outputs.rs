@@ -1,4 +1,4 @@
-//! Reads what the Destinations of an Ingestor, and those of its subscribers, mean for a second copy.
+//! Reads what the Destinations of an Ingestor, and those of its subscribers, mean for a second copy and for order.
 
 use std::time::Instant;
 
@@ -6,8 +6,9 @@ use tokio::time::timeout;
 
 use crate::intake::{Intake, store::Submission};
 use base::{HISTORY_QUEUE, QueueId};
-use endpoint::routes::Spec;
+use endpoint::routes::{Route, Spec};
 use fan_out::Name;
+use outbound::forward::{EntryOrder, IngestorTable as _};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Outputs {
@@ -52,6 +53,29 @@ impl Intake {
         failure
             .filter(|_| !outputs.forbid_repeats)
             .map_or(Ok(outputs), Err)
+    }
+
+    /// Returns whether an entry of the Ingestor is `ordered`, or one of a subscriber.
+    pub(in crate::intake) fn has_ordered_output(&self, route: &Route, spec: &Spec) -> bool {
+        let manifest = self.manifests.get(&route.ingestor);
+        if manifest.is_some_and(|it| it.has_ordered_entry) {
+            return true;
+        }
+        let (mut unread, mut shared) = (queues_of(spec).collect::<Vec<_>>(), Vec::new());
+        while let Some((queue, name)) = unread.pop() {
+            if self.local.statuses.entry_policy(&queue).order == EntryOrder::Ordered {
+                return true;
+            }
+            if self.local.fan_out.is_shared(&queue) == Some(false) || shared.contains(&name) {
+                continue;
+            }
+            let of_subscribers = self.queues_of_subscribers(&name);
+            if !of_subscribers.is_empty() {
+                unread.extend(of_subscribers);
+                shared.push(name);
+            }
+        }
+        false
     }
 
     /// The queues keep their Destinations in the cache, so the API server is asked only after a change. One that is

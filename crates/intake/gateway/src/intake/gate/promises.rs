@@ -58,6 +58,15 @@ impl Promises {
         Some(turn)
     }
 
+    /// Takes the turns in the order of the keys, so that two batches can't wait for each other.
+    pub(super) async fn turns_of(&self, keys: BTreeSet<KeyHash>) -> Vec<Turn<'_>> {
+        let mut turns = Vec::with_capacity(keys.len());
+        for key in keys {
+            turns.extend(self.turn_of(Some(key)).await);
+        }
+        turns
+    }
+
     pub(super) fn note_new(&self, position: Position) {
         let events = &mut *self.events.lock();
         events.known_from.get_or_insert(position);
@@ -149,5 +158,17 @@ mod tests {
         drop(first);
         drop(repeat.await);
         assert!(promises.turns.lock().is_empty());
+    }
+
+    #[tokio::test]
+    async fn a_batch_that_waits_for_a_key_holds_no_later_one() {
+        let promises = Promises::default();
+        let keys = |list: &[u8]| list.iter().map(|it| KeyHash([*it; 16])).collect();
+        let first = promises.turns_of(keys(&[1])).await;
+        let mut regrouped = Box::pin(promises.turns_of(keys(&[2, 1])));
+        assert!((&mut regrouped).now_or_never().is_none());
+        assert!(promises.turns_of(keys(&[2])).now_or_never().is_some());
+        drop(first);
+        assert_eq!(regrouped.await.len(), 2);
     }
 }
