@@ -91,6 +91,9 @@ pub fn is_unsigned_provider_id(event_id: &str) -> bool {
 /// Prefix of an event's id that `idempotency.field` has taken from the body.
 pub const FIELD_ID_SOURCE: &str = "field";
 
+/// Prefix of the id of a batch's entry. The entry's digest follows.
+pub const ENTRY_ID_PREFIX: &str = "field/entry-";
+
 /// Prefix of an event's id from `idempotency.header`, if `idempotency.bodyMayChange` is set.
 pub const DELIVERY_ID_SOURCE: &str = "delivery";
 

@@ -7,7 +7,10 @@ use encoding_rs::{Encoding, UTF_8};
 
 use super::encodings::{as_text, base64_runs, from_base64, tokens, unescaped};
 use base::Event;
-use decide::forward::{header, is_own, is_removed};
+use decide::{
+    forward::{header, is_own, is_removed},
+    names::ENTRY_ID_PREFIX,
+};
 
 /// Number of encodings around a text that are undone. Each costs a few passes over what the last has left.
 const MAX_LAYERS: usize = 8;
@@ -62,7 +65,8 @@ pub fn ids_mention(event_id: &str, request_id: Option<&str>, lower_case: &str) -
     };
     let suffixed = id.rsplit_once('~').filter(|(_, suffix)| is_hex(suffix));
     let senders = suffixed.map_or(id, |(senders, _)| senders);
-    let is_digest = senders.len() >= MIN_DIGEST_DIGITS && is_hex(senders);
+    let digits = event_id.strip_prefix(ENTRY_ID_PREFIX).unwrap_or(senders);
+    let is_digest = digits.len() >= MIN_DIGEST_DIGITS && is_hex(digits);
     let qualified = lower_case.split_once('/').filter(|(it, _)| *it == origin);
     let has_part =
         senders.contains(lower_case) || qualified.is_some_and(|(_, it)| senders.starts_with(it));
@@ -232,7 +236,8 @@ mod tests {
     fn ids_of_the_gateway_match_only_whole() {
         let uuid = "0b9f4812-52c1-4f7e-9a55-3d2c7c1e8f00";
         let digest = format!("content/{}", "4812".repeat(16));
-        for event_id in [uuid, &digest, "github/a-b~00481200"] {
+        let entry = format!("{ENTRY_ID_PREFIX}{}", "4812".repeat(8));
+        for event_id in [uuid, &digest, &entry, "github/a-b~00481200"] {
             assert!(!ids_mention(event_id, Some(uuid), "4812"), "{event_id}");
             assert!(ids_mention(event_id, None, event_id));
         }

@@ -73,12 +73,8 @@ impl<'a> Chosen<'a> {
     }
 
     fn indexes_of(&self, at: Millis, id: &str) -> Vec<usize> {
-        let of_time = self
-            .0
-            .range((at, "")..)
-            .take_while(|((it, _), _)| *it == at);
-        let same = of_time.filter(|((_, it), _)| *it == id);
-        same.flat_map(|(_, indexes)| indexes.clone()).collect()
+        let indexes: &BTreeMap<(Millis, &str), _> = &self.0;
+        indexes.get(&(at, id)).cloned().unwrap_or_default()
     }
 }
 
