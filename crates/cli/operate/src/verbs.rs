@@ -19,6 +19,7 @@ mod last_refusal;
 mod list;
 pub mod lookup;
 mod merged;
+mod newest;
 mod newest_first;
 pub mod paging;
 mod plan;

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 
 use super::{
     find::{Finder, Query},
+    newest::Newest,
     paging::Cursor,
 };
 use crate::{
@@ -19,23 +20,21 @@ use admin::{
     history::{KeptRequest, SearchRequest},
 };
 use command::Failure;
+use decide::names::ENTRY_ID_PREFIX;
 
 /// Time by which a history may have an event behind an older one.
 pub(super) const DISORDER: Duration = Duration::from_secs(2);
 
-/// Number of events that a page asks for beyond its limit, so that one answer mostly settles its last millisecond.
+/// Number of events that are asked for beyond a limit, so that one answer mostly passes the floor.
 const SPARE_EVENTS: usize = 16;
 
 /// One Ingestor's history in one journal.
-#[derive(Clone)]
 struct Source {
     name: String,
     has_history: bool,
     cursor: Option<u64>,
     reached: Timestamp,
-    found: usize,
-    /// The time of the last event that was found, and how many have it.
-    last_moment: (Timestamp, usize),
+    newest: Newest,
 }
 
 /// The part of a search at one journal.
@@ -56,18 +55,18 @@ pub(super) struct HistorySearch<'a> {
 }
 
 impl Source {
-    fn count(&mut self, event: &KeptRequest) {
-        self.found += 1;
-        if self.last_moment.0 != event.accepted_at {
-            self.last_moment = (event.accepted_at, 0);
+    /// Takes note of where an answer has ended. Returns the time from which the source is complete if it stops early.
+    fn advance(
+        &mut self,
+        asked_floor: Option<Timestamp>,
+        last: Option<Timestamp>,
+    ) -> Option<Timestamp> {
+        let floor = self.newest.floor()?;
+        if self.cursor.is_some() && last.is_some_and(|it| it < floor) {
+            self.cursor = None;
+            return Some(floor);
         }
-        self.last_moment.1 += 1;
-    }
-
-    /// A page takes only whole milliseconds, since the next one would else lack the rest of the last.
-    fn has_enough(&self, query: &Query) -> bool {
-        let unsettled = query.page.as_ref().map_or(0, |_| self.last_moment.1);
-        query.limit.is_some_and(|it| self.found - unsettled >= it)
+        asked_floor
     }
 }
 
@@ -103,6 +102,9 @@ impl JournalSearch {
         search.selection.ingestor =
             format!("{}/{}", client.namespace().unwrap_or_default(), first.name);
         search.cursor = first.cursor;
+        if let Some(floor) = first.newest.floor() {
+            (search.selection.since, search.limit) = (Some(floor), None);
+        }
         let result = if has_only_ids {
             client.search_history_ids(&search).await
         } else {
@@ -120,11 +122,10 @@ impl JournalSearch {
 
 impl<'a> HistorySearch<'a> {
     pub(super) fn new(finder: &Finder, query: &'a Query) -> Self {
-        let spare = query.page.as_ref().map_or(0, |_| SPARE_EVENTS);
         let mut request = SearchRequest {
             selection: query.selection.clone(),
             cursor: None,
-            limit: query.limit.map(|it| it.saturating_add(spare)),
+            limit: query.limit.map(|it| it.saturating_add(SPARE_EVENTS)),
             payloads: query.payloads,
         };
         request.selection.types = finder
@@ -145,8 +146,7 @@ impl<'a> HistorySearch<'a> {
                     has_history: it.has_history,
                     cursor: None,
                     reached: Timestamp::MAX,
-                    found: 0,
-                    last_moment: (Timestamp::MAX, 0),
+                    newest: Newest::new(query.limit),
                 });
             JournalSearch {
                 request: request.clone(),
@@ -166,6 +166,12 @@ impl<'a> HistorySearch<'a> {
     pub(super) fn reached(&self) -> Option<Timestamp> {
         let sources = self.journals.iter().filter_map(|it| it.sources.front());
         sources.map(|it| it.reached).max()
+    }
+
+    /// Returns whether each source has enough, and only lacks the rest down to its floor.
+    fn is_finishing(&self) -> bool {
+        let mut sources = self.journals.iter().flat_map(|it| &it.sources);
+        sources.all(|it| it.newest.floor().is_some())
     }
 
     /// Calls `each` with the next events, and the index of their journal.
@@ -197,20 +203,24 @@ impl<'a> HistorySearch<'a> {
             let count = pages.len().min(journal.sources.len());
             let asked: Vec<_> = journal.sources.drain(..count).collect();
             for (mut source, page) in asked.into_iter().zip(pages) {
+                let asked_floor = source.newest.floor();
                 let events = finder.take_page(index, &mut source, page, query);
+                // Newer events can lie in front of a batch's entry, so its time says nothing about them.
+                let last = events
+                    .last()
+                    .filter(|it| !it.event_id.starts_with(ENTRY_ID_PREFIX));
+                let last = last.map(|it| it.accepted_at);
                 for event in events.into_iter().filter_map(|it| finder.narrow(it, query)) {
                     if query.is_on_page(&event) {
-                        source.count(&event);
+                        source.newest.add(&event);
                         self.found += 1;
                         each(index, event);
                     }
                 }
-                if source.cursor.is_none() {
-                    continue;
+                if let Some(floor) = source.advance(asked_floor, last) {
+                    finder.report.stop_at(Cursor::before(floor));
                 }
-                if source.has_enough(query) {
-                    finder.report.stop_at(Cursor::after(source.last_moment.0));
-                } else {
+                if source.cursor.is_some() {
                     let place = journal
                         .sources
                         .partition_point(|it| it.reached >= source.reached);
@@ -231,7 +241,10 @@ impl Finder {
     ) -> Result<(), Failure> {
         let mut search = HistorySearch::new(self, query);
         while let Some(reached) = search.reached() {
-            let late = query.page.as_ref().filter(|it| it.is_late());
+            let late = query
+                .page
+                .as_ref()
+                .filter(|it| it.is_late() && !search.is_finishing());
             if let Some(place) = late.and_then(|it| it.pause_at(reached)) {
                 self.report.stop_at(place);
                 break;

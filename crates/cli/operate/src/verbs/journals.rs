@@ -7,6 +7,7 @@ use jiff::Timestamp;
 
 use super::{
     find::{Finder, Query, Report},
+    newest::Newest,
     paging::Cursor,
 };
 use crate::process::Client;
@@ -24,20 +25,31 @@ struct Listing<'a> {
     index: usize,
     client: &'a Client,
     request: ListRequest,
-    /// With a limit, the time, the Ingestor and the id of each event so far. One can have several deliveries.
-    found: BTreeSet<(Timestamp, String, String)>,
+    newest: Newest,
+    /// True once it has the newest events, and all others of their oldest millisecond.
+    has_newest: bool,
 }
 
 impl Listing<'_> {
-    fn is_newest_first(&self) -> bool {
-        self.request.newest.is_some() || self.request.selection.outcome == Some(Outcome::Waiting)
-    }
-
-    /// The events of the oldest millisecond may still lack deliveries.
-    fn has_newest(&self, limit: usize) -> bool {
-        let oldest = self.found.first().map(|(at, ..)| at);
-        let whole = self.found.iter().filter(|(at, ..)| Some(at) > oldest);
-        self.is_newest_first() && whole.count() >= limit
+    /// Takes the `wanted` events of an answer, and prepares the next request. `times` are those of all its events.
+    fn advance(&mut self, wanted: &[KeptRequest], times: &[Timestamp], next: Option<String>) {
+        let was_at_floor = self.newest.floor().is_some();
+        for event in wanted {
+            self.newest.add(event);
+        }
+        self.request.cursor = next;
+        let Some(floor) = self.newest.floor() else {
+            return;
+        };
+        let is_at_end = self.request.cursor.is_none();
+        self.has_newest = if self.request.newest.is_some() {
+            // Dead letters come in the order of their times.
+            was_at_floor && is_at_end || !is_at_end && times.iter().any(|at| *at < floor)
+        } else {
+            // A backlog can have millions of events, so it is left at the first stretch without a newer one.
+            was_at_floor && (is_at_end || times.is_empty())
+        };
+        self.request.selection.since = Some(floor);
     }
 
     /// Returns the time of the next event that it would look at. A search by content doesn't tell how far it has come.
@@ -53,9 +65,10 @@ impl Listing<'_> {
 
     /// Returns the place up to which it is complete, if it may stop there.
     async fn stop(&self, query: &Query) -> Option<Cursor> {
-        if query.limit.is_some_and(|limit| self.has_newest(limit)) {
-            return self.found.first().map(|(at, ..)| Cursor::after(*at));
+        if let Some(floor) = self.newest.floor() {
+            return self.has_newest.then(|| Cursor::before(floor));
         }
+        self.request.cursor.as_ref()?;
         let late = query.page.as_ref().filter(|it| it.is_late())?;
         late.pause_at(self.reached().await?)
     }
@@ -69,12 +82,9 @@ async fn unfinished<'a>(
 ) -> Vec<Listing<'a>> {
     let mut open = Vec::new();
     for listing in listings {
-        if listing.request.cursor.is_none() {
-            continue;
-        }
         match listing.stop(query).await {
             Some(place) => report.stop_at(place),
-            None => open.push(listing),
+            None => open.extend(listing.request.cursor.is_some().then_some(listing)),
         }
     }
     open
@@ -119,7 +129,8 @@ impl Finder {
                     index,
                     client,
                     request: request.clone(),
-                    found: BTreeSet::new(),
+                    newest: Newest::new(query.limit),
+                    has_newest: false,
                 };
                 let mut open: Vec<_> = answering.map(begin).collect();
                 while !open.is_empty() {
@@ -135,15 +146,11 @@ impl Finder {
                             .add_failures(answer.failures, answer.first_failure);
                         report.searched += answer.searched;
                         report.unjudged += answer.failures;
-                        listing.request.cursor = answer.next;
-                        for event in answer.events.into_iter().filter(is_wanted) {
-                            if query.limit.is_some() && listing.is_newest_first() {
-                                listing.found.insert((
-                                    event.accepted_at,
-                                    event.ingestor.clone(),
-                                    event.event_id.clone(),
-                                ));
-                            }
+                        let mut events = answer.events;
+                        let times = Vec::from_iter(events.iter().map(|it| it.accepted_at));
+                        events.retain(is_wanted);
+                        listing.advance(&events, &times, answer.next);
+                        for event in events {
                             each(listing.index, event);
                         }
                     }

@@ -28,7 +28,7 @@ use command::Failure;
 /// Number of events on a page. An event's copies in other states come on top.
 const PAGE_EVENTS: usize = 100;
 
-/// Number of events that each source is read beyond a page. A journal has those of one moment in any order.
+/// Number of events that each source is read beyond a page, since a filter by outcome can still drop some.
 const SPARE_EVENTS: usize = 28;
 
 /// Time after which a search returns what it has. A gateway works on one search of a namespace at a time.
@@ -76,12 +76,21 @@ impl Cursor {
         }
     }
 
-    /// Returns the place behind all events of a millisecond.
-    pub(super) fn after(time: Timestamp) -> Self {
+    /// Returns the place in front of all events of a millisecond.
+    pub(super) const fn before(time: Timestamp) -> Self {
         Self {
-            time: time.checked_add(MILLISECOND).unwrap_or(time),
+            time,
             key: String::new(),
         }
+    }
+
+    /// Returns the place behind all events of a millisecond.
+    fn after(time: Timestamp) -> Self {
+        Self::before(time.checked_add(MILLISECOND).unwrap_or(time))
+    }
+
+    pub(super) const fn time(&self) -> Timestamp {
+        self.time
     }
 
     /// Returns the earliest time at which no event is before it.
