@@ -17,9 +17,13 @@ use admin::{
     wire::{LetterName, parse_record_id},
 };
 use command::Failure;
+use decide::names::ENTRY_ID_PREFIX;
 
 /// Limit for the ids of one request, which may have 256 KiB.
 pub(super) const MAX_ID_BYTES: usize = 128 << 10;
+
+/// Number of events that an error lists. A batch can have 10,000.
+const MAX_LISTED: usize = 10;
 
 /// How much of an event to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,9 +43,10 @@ pub enum Found<T> {
 
 /// Several events have an id.
 #[derive(Debug, thiserror::Error)]
-#[error("several events have the id {id}: add --ingestor, or use one of these ids\n{table}")]
+#[error("several events have the id {id}: {advice}, or use one of these ids\n{table}")]
 pub struct AmbiguousId {
     pub id: String,
+    advice: String,
     table: String,
 }
 
@@ -51,6 +56,42 @@ pub struct Acceptance {
     /// Says why there is one more. The first has none.
     pub heading: Option<&'static str>,
     pub event: KeptRequest,
+}
+
+impl AmbiguousId {
+    /// `None`: all that a search for `id` has found is one event.
+    pub(super) fn among(id: &str, found: &BTreeMap<EventKey, KeptRequest>) -> Option<Self> {
+        let names = BTreeSet::from_iter(found.keys().map(|it| (&it.ingestor, &it.event_id)));
+        if names.len() < 2 {
+            return None;
+        }
+        let is_entry = |it: &KeptRequest| {
+            it.event_id.starts_with(ENTRY_ID_PREFIX) && it.request_id.as_deref() == Some(id)
+        };
+        let advice = if found.values().all(is_entry) {
+            let count = names.len();
+            format!("it is a batch of {count} entries. Choose all with --contains {id}")
+        } else {
+            "add --ingestor".to_owned()
+        };
+        let rows = found.values().take(MAX_LISTED).map(|event| {
+            [
+                event.id.clone(),
+                name_of(&event.ingestor).to_owned(),
+                one_line(&event.event_id),
+                format!("{:.3}", event.accepted_at),
+            ]
+        });
+        let mut table = table(["ID", "INGESTOR", "EVENT", "ACCEPTED"], rows);
+        if let more @ 1.. = found.len().saturating_sub(MAX_LISTED) {
+            table = format!("{table}and {more} more");
+        }
+        Some(Self {
+            id: id.to_owned(),
+            advice,
+            table: table.trim_end().to_owned(),
+        })
+    }
 }
 
 impl<T> Found<T> {
@@ -143,19 +184,8 @@ impl Finder {
         };
         let is_other =
             |key: &EventKey| (&key.ingestor, &key.event_id) != (&first.ingestor, &first.event_id);
-        if candidates.keys().any(is_other) {
-            let rows = candidates.values().map(|event| {
-                let (ingestor, at) = (name_of(&event.ingestor), event.accepted_at);
-                [
-                    event.id.clone(),
-                    ingestor.to_owned(),
-                    one_line(&event.event_id),
-                    format!("{at:.3}"),
-                ]
-            });
-            let table = table(["ID", "INGESTOR", "EVENT", "ACCEPTED"], rows);
-            let (id, table) = (id.to_owned(), table.trim_end().to_owned());
-            return Ok(Found::Nothing(AmbiguousId { id, table }.into()));
+        if let Some(ambiguous) = AmbiguousId::among(id, &candidates) {
+            return Ok(Found::Nothing(ambiguous.into()));
         }
         let (mut events, mut query) = (MergedEvents::default(), Query::default());
         query.selection.ingestor.clone_from(&first.ingestor);

@@ -14,6 +14,7 @@ use crate::{
     terminal::StatusLine,
     verbs::{
         find::{Finder, Query, UNDELIVERED},
+        lookup::AmbiguousId,
         name_of,
     },
 };
@@ -219,15 +220,8 @@ impl Team {
             .keys()
             .map(|it| (it.ingestor.clone(), it.event_id.clone()));
         let names: BTreeSet<_> = keys.collect();
-        if names.len() > 1 {
-            let names = names
-                .iter()
-                .map(|(of, id)| format!("{} of {of}", one_line(id)));
-            return Err(format!(
-                "nothing was erased, since several events have the id {id}: {}. Choose one with --ingestor, or by the id that `get events -o json` shows",
-                names.collect::<Vec<_>>().join(", ")
-            )
-            .into());
+        if let Some(ambiguous) = AmbiguousId::among(id, &found) {
+            return Err(format!("nothing was erased, since {ambiguous}").into());
         }
         if names.is_empty() {
             let namespace = &self.finder.namespace.name;
