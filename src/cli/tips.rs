@@ -115,10 +115,6 @@ fn for_argument(words: &[&str], unknown: &str) -> Vec<String> {
         (Some("check"), "-A" | "--all-namespaces") => {
             vec!["to check all namespaces, run: zen-fabric check".to_owned()]
         }
-        (Some("resend"), "--to") => vec![
-            "to choose one of the Ingestor's Destinations, use --destination NAME".to_owned(),
-            SEND_KEPT_EVENTS.to_owned(),
-        ],
         (Some("listen"), "--forward-to") => vec!["to name the service, use --to".to_owned()],
         (Some("listen"), "--since") => vec![SEND_KEPT_EVENTS.to_owned()],
         (Some("send"), "-n" | "--namespace") => for_send("NAME", "URL"),

@@ -401,10 +401,6 @@ async fn habits_from_other_tools_lead_to_the_right_command() {
             "zen-fabric send --sender stripe --secret SECRET --url URL",
         ),
         (
-            "resend --since 1h --to x",
-            "zen-fabric send --data - --url URL",
-        ),
-        (
             "listen stripe --since 1d",
             "zen-fabric send --data - --url URL",
         ),

@@ -29,7 +29,12 @@ const LAGS: &str = "caught up";
 impl Console {
     /// Returns the body for `apply`, once a plan lacks no gateway.
     pub(crate) async fn plan(&self, namespace: &str, verb: &str, filter: Value) -> Value {
-        let mut wish = json!({ "verb": verb, "filter": filter });
+        self.confirmed(namespace, json!({ "verb": verb, "filter": filter }))
+            .await
+    }
+
+    /// Like [`Self::plan`], for a whole request.
+    pub(crate) async fn confirmed(&self, namespace: &str, mut wish: Value) -> Value {
         let path = format!("/api/namespaces/{namespace}/changes/plan");
         let plan = self.until(&path, Some(&wish), |_| true).await;
         for field in ["count", "since", "until", "run"] {
@@ -429,6 +434,30 @@ async fn wrong_requests_are_refused(console: &Console, confirmed: Value) {
             )
             .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delivery_is_resent_to_an_entry_that_is_switched_off() {
+    let shop = Shop::start().await;
+    let entries = json!([{ "name": "billing" }, { "name": "archive", "when": "false" }]);
+    shop.forward("shop", entries).await;
+    shop.post("shop", "hook", "one", json!({})).await;
+    shop.until_listed("shop", "", "billing failed", 1).await;
+    let is_found = |it: &Value| it["acceptances"][0]["deliveries"][1].is_object();
+    let path = "/api/namespaces/shop/events/one";
+    let event = shop.console.until(path, None, is_found).await;
+    let deliveries = &event["acceptances"][0]["deliveries"];
+    let button = json!({ "to": "archive", "verb": "resend", "unavailable": null });
+    assert_eq!(deliveries[0]["actions"], json!([]));
+    assert_eq!(deliveries[1]["otherReceivers"], json!([button]));
+
+    let filter = json!({ "id": deliveries[1]["id"], "destination": "billing" });
+    let wish = json!({ "verb": "resend", "filter": filter, "to": "archive" });
+    let confirmed = shop.console.confirmed("shop", wish).await;
+    assert_eq!(shop.console.apply("shop", &confirmed).await["events"], 1);
+    shop.until_listed("shop", "", "archive sent", 1).await;
+    shop.until_listed("shop", "--failed", "billing failed", 1)
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

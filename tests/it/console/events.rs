@@ -74,6 +74,26 @@ fn to<'a>(event: &'a Value, destination: &str) -> &'a Value {
         .unwrap_or(&Value::Null)
 }
 
+impl Console {
+    /// Returns the rows of all pages, the oldest first.
+    pub(super) async fn rows(&self, filter: &Value) -> Vec<Value> {
+        let (mut rows, mut before) = (Vec::new(), Value::Null);
+        loop {
+            let request = json!({ "filter": filter, "before": before });
+            let page = self.until(SEARCH, Some(&request), |_| true).await;
+            let count = items(&page["rows"]).len();
+            let is_full = page["older"].is_string() && page["searchedBackTo"].is_null();
+            assert!(count == 100 || count < 100 && !is_full, "{count} rows");
+            rows.extend_from_slice(items(&page["rows"]));
+            before = page["older"].clone();
+            if before.is_null() {
+                rows.reverse();
+                return rows;
+            }
+        }
+    }
+}
+
 impl Shop {
     async fn start() -> Self {
         let (dir, dev, console) = Console::in_dev(&["--replicas=1"]).await;
@@ -142,24 +162,6 @@ impl Shop {
         let output = self.printed_text(&format!("{line} -o json")).await;
         let lines = output.lines();
         lines.map(|it| serde_json::from_str(it).unwrap()).collect()
-    }
-
-    /// Returns the rows of all pages, the oldest first.
-    async fn rows(&self, filter: &Value) -> Vec<Value> {
-        let (mut rows, mut before) = (Vec::new(), Value::Null);
-        loop {
-            let request = json!({ "filter": filter, "before": before });
-            let page = self.console.until(SEARCH, Some(&request), |_| true).await;
-            let count = items(&page["rows"]).len();
-            let is_full = page["older"].is_string() && page["searchedBackTo"].is_null();
-            assert!(count == 100 || count < 100 && !is_full, "{count} rows");
-            rows.extend_from_slice(items(&page["rows"]));
-            before = page["older"].clone();
-            if before.is_null() {
-                rows.reverse();
-                return rows;
-            }
-        }
     }
 
     /// Waits until the only row of an id `is_wanted`.
@@ -254,7 +256,7 @@ async fn each_filter_finds_what_the_command_finds(shop: &Shop) {
         ),
     ] {
         let printed = shop.printed(&format!("get events --limit 0 {flags}")).await;
-        let rows = shop.rows(&filter).await;
+        let rows = shop.console.rows(&filter).await;
         let summaries = |events: &[Value]| Vec::from_iter(events.iter().map(summary));
         assert_eq!(summaries(&rows), summaries(&printed), "{flags}");
         assert_eq!(rows.len(), count, "{flags}");
@@ -262,6 +264,7 @@ async fn each_filter_finds_what_the_command_finds(shop: &Shop) {
     let ids = |events: &[Value]| BTreeSet::from_iter(events.iter().map(|it| text(&it["eventId"])));
     let sent = "history list --ingestor stripe --outcome sent --limit 0";
     let rows = shop
+        .console
         .rows(&json!({ "ingestor": "stripe", "outcomes": ["sent"] }))
         .await;
     assert_eq!(
@@ -352,7 +355,7 @@ async fn rows_follow_retries_and_cancellations(shop: &Shop) {
         |it: &Value| it["attemptCount"] == 2 && it["state"] == "failed" && it["id"].is_string();
     shop.row("rej_1", |it| has_failed_again(to(it, "ledger")))
         .await;
-    let rows = shop.rows(&letters).await;
+    let rows = shop.console.rows(&letters).await;
     let counts = Vec::from_iter(rows.iter().map(|it| items(&it["deliveries"]).len()));
     assert_eq!(counts, [1, 1], "an event that has failed twice has one row");
 
@@ -365,7 +368,7 @@ async fn rows_follow_retries_and_cancellations(shop: &Shop) {
     assert_eq!(to(&row, "ledger")["attemptCount"], 3);
     shop.row("rej_10", |it| to(it, "ledger")["state"] == "cancelled")
         .await;
-    let rows = shop.rows(&letters).await;
+    let rows = shop.console.rows(&letters).await;
     assert_eq!(
         Vec::from_iter(rows.iter().map(|it| text(&it["id"]))),
         ["rej_10"]

@@ -54,6 +54,8 @@ const WAIT_FOR_END: Duration = Duration::from_secs(2);
 struct Wish {
     verb: Verb,
     filter: FilterJson,
+    /// The Destination that gets the copies of a resend, instead of the filter's.
+    to: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -70,6 +72,7 @@ struct Planned {
 struct Confirmed {
     verb: Verb,
     filter: FilterJson,
+    to: Option<String>,
     count: usize,
     since: Option<Timestamp>,
     until: Timestamp,
@@ -111,6 +114,7 @@ async fn apply(
     let wish = Wish {
         verb: confirmed.verb,
         filter: confirmed.filter,
+        to: confirmed.to,
     };
     let mut request = wish.request(&caller, &namespace.name, &run).await?;
     request.keep_within(confirmed.since, confirmed.until);
@@ -165,6 +169,9 @@ impl Wish {
         let now = Timestamp::from_millisecond(caller.clock().now().0).map_err(Failure::from)?;
         let mut request = Request::new(self.verb, Filter::from_json(&self.filter, now)?)?;
         request.run_name = (self.verb == Verb::Resend).then(|| run.to_owned());
+        if let Some(to) = &self.to {
+            request.send_to(to)?;
+        }
         Ok(request)
     }
 }

@@ -3,6 +3,7 @@
 mod deliveries;
 mod gateways;
 mod resend;
+mod staging;
 mod verbs;
 
 use std::{fs, path::PathBuf};

@@ -177,8 +177,8 @@ mod tests {
     use super::*;
 
     fn begin(runs: &Runs, name: &str, verb: Verb) -> Result<Option<watch::Sender<Run>>, u16> {
-        let filter = Default::default();
-        let begun = runs.begin("shop", name, Wish { verb, filter });
+        let (filter, to) = (Default::default(), None);
+        let begun = runs.begin("shop", name, Wish { verb, filter, to });
         begun
             .map(|it| it.reporter)
             .map_err(|error| error.status.as_u16())

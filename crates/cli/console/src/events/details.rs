@@ -7,9 +7,10 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use super::row::{DeliveryRow, Row, Rows};
-use admin::history::{Attempt, Delivery, Outcome, Payload, UserChange};
-use decide::forward::owed::TeamState;
-use operate::verbs::lookup::Acceptance;
+use crate::answer::Action;
+use admin::history::{Attempt, Delivery, KeptRequest, OBSERVATIONS, Outcome, Payload, UserChange};
+use decide::{forward::owed::TeamState, names::ENTRY_ID_PREFIX};
+use operate::verbs::{change::Verb, lookup::Acceptance};
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -19,6 +20,8 @@ pub(super) struct Details {
     /// Says why the event is shown once more.
     heading: Option<&'static str>,
     request_id: Option<String>,
+    /// True for an entry of a batch. The others have the same `request_id`.
+    is_entry: bool,
     bytes: usize,
     payload: Option<Payload>,
 }
@@ -35,6 +38,15 @@ struct DeliveryDetails {
     /// What the mapping has made of the event.
     result: Option<String>,
     webhook_ids: Vec<String>,
+    other_receivers: Vec<OtherReceiver>,
+}
+
+/// A button that resends the event to an entry whose `when` is exactly `false`.
+#[derive(Debug, Serialize)]
+struct OtherReceiver {
+    to: String,
+    #[serde(flatten)]
+    action: Action,
 }
 
 /// The teams for which a shared event is in one state.
@@ -67,9 +79,13 @@ struct AttemptRow {
 
 impl Details {
     pub(super) fn new(rows: &Rows, Acceptance { heading, event }: Acceptance) -> Self {
+        let complete = |row: DeliveryRow, delivery: &Delivery| {
+            DeliveryDetails::new(row, delivery, other_receivers(rows, &event, delivery))
+        };
         Self {
-            row: rows.row(&event, DeliveryDetails::new),
+            row: rows.row(&event, complete),
             heading,
+            is_entry: event.event_id.starts_with(ENTRY_ID_PREFIX),
             request_id: event.request_id,
             bytes: event.bytes,
             payload: event.payload,
@@ -77,8 +93,22 @@ impl Details {
     }
 }
 
+fn other_receivers(rows: &Rows, event: &KeptRequest, delivery: &Delivery) -> Vec<OtherReceiver> {
+    if delivery.destination == OBSERVATIONS || rows.finder.is_switched_off(event, delivery) {
+        return Vec::new();
+    }
+    let button = |to: &String| OtherReceiver {
+        to: to.clone(),
+        action: rows.rights.action(Verb::Resend, None),
+    };
+    rows.finder
+        .switched_off_entries(event)
+        .map(button)
+        .collect()
+}
+
 impl DeliveryDetails {
-    fn new(row: DeliveryRow, delivery: &Delivery) -> Self {
+    fn new(row: DeliveryRow, delivery: &Delivery, other_receivers: Vec<OtherReceiver>) -> Self {
         let mut by_state = BTreeMap::<_, Vec<_>>::new();
         for (team, state) in &delivery.subscribers {
             by_state.entry(*state).or_default().push(team.clone());
@@ -102,6 +132,7 @@ impl DeliveryDetails {
             teams: teams.collect(),
             result: delivery.result.clone(),
             webhook_ids,
+            other_receivers,
         }
     }
 }

@@ -15,6 +15,7 @@ use admin::{
 use command::Failure;
 use locate::{namespace::Namespace, team::journal_name};
 use operate::verbs::{
+    change::Verb,
     filter::Filter,
     find::Finder,
     paging::Cursor,
@@ -113,6 +114,11 @@ impl Rows {
 
     fn delivery(&self, event: &KeptRequest, delivery: &Delivery) -> DeliveryRow {
         let can_resend = self.finder.can_resend(event, delivery);
+        let mut actions = changes::actions_of(&self.rights, event, delivery, can_resend);
+        if self.finder.is_switched_off(event, delivery) {
+            // Its `when` would refuse the copy. The other deliveries offer a resend to it.
+            actions.retain(|it| it.verb != Verb::Resend.as_str());
+        }
         let is_mapped = delivery.destination == OBSERVATIONS;
         DeliveryRow {
             destination: delivery.destination.clone(),
@@ -129,7 +135,7 @@ impl Rows {
                 count_attempts(delivery)
             },
             next_attempt_at: delivery.next_attempt_at,
-            actions: changes::actions_of(&self.rights, event, delivery, can_resend),
+            actions,
         }
     }
 

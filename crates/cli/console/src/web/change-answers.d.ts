@@ -9,6 +9,8 @@ export interface Wish {
   namespace: string;
   verb: string;
   filter: Filter;
+  /** The Destination that gets the copies of a resend, instead of the filter's. */
+  to?: string;
   /** The id by which people know the event, if the change is that of one row. */
   event?: string;
 }

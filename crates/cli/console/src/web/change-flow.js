@@ -120,12 +120,12 @@ class Flow {
   }
 
   async plan() {
-    const { namespace, verb, filter, event } = this.#wish;
+    const { namespace, verb, filter, to, event } = this.#wish;
     if (!event) this.#show({ title: 'Counting the events…', dismiss: 'Back' });
     /** @type {Planned} */
     let plan;
     try {
-      plan = await post(route(namespace, 'changes', 'plan'), { verb, filter }, { timeout: COUNTING_TIMEOUT });
+      plan = await post(route(namespace, 'changes', 'plan'), { verb, filter, to }, { timeout: COUNTING_TIMEOUT });
     } catch (error) {
       return this.#show({ title: 'Nothing was changed' }, problem(describe(error)));
     }
@@ -145,13 +145,13 @@ class Flow {
 
   /** @param {Planned} plan */
   async #apply(plan) {
-    const { namespace, verb, filter } = this.#wish;
+    const { namespace, verb, filter, to } = this.#wish;
     const { count, since, until, run } = plan;
     const isRepeated = unsettled.get(this.#key) === run;
     const own = ++this.#tries;
     unsettled.set(this.#key, run);
     try {
-      const state = await post(route(namespace, 'changes', 'apply'), { verb, filter, count, since, until, run });
+      const state = await post(route(namespace, 'changes', 'apply'), { verb, filter, to, count, since, until, run });
       if (!this.#take(plan, state)) void this.#follow(plan, own);
     } catch (error) {
       if (hasChangedNothing(error)) {

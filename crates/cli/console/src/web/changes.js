@@ -19,10 +19,11 @@ const BUTTONS = {
 };
 
 /**
+ * @typedef {Action & { to?: string }} EventAction `to` gets the copy, instead of the delivery's Destination.
  * @typedef {object} EventActionsProps
  * @property {string} namespace
  * @property {{ id: string, recordId: string, ingestor: string }} row
- * @property {{ id?: string | null, destination: string, actions: Action[] }} delivery
+ * @property {{ id?: string | null, destination: string, actions: Action[], otherReceivers?: EventAction[] }} delivery
  * @property {boolean} [explains] Also shows the buttons that are unavailable, with the reason.
  * @property {() => void} [onChanged]
  */
@@ -30,14 +31,17 @@ const BUTTONS = {
 /** @param {EventActionsProps} props */
 export const EventActions = ({ namespace, row, delivery, explains, onChanged }) => {
   const { destination } = delivery;
-  const actions = delivery.actions.filter(action => explains || !action.unavailable);
+  /** @type {EventAction[]} */
+  const all = [...delivery.actions, ...(delivery.otherReceivers ?? [])];
+  const actions = all.filter(action => explains || !action.unavailable);
   if (!actions.length) return null;
   const filter = { id: delivery.id ?? row.recordId, ingestor: row.ingestor, destination };
-  const buttons = actions.map(({ verb, unavailable }) => {
+  const buttons = actions.map(({ verb, to, unavailable }) => {
     const { icon, one, link } = BUTTONS[verb];
-    const onClick = () => startChange({ namespace, verb, filter, event: row.id }, onChanged);
-    const label = `${one} ${row.id} ${link} ${destination}`;
-    return h(Button, { key: verb, class: 'small', label, unavailable, onClick }, h(Icon, { name: icon }), one);
+    const onClick = () => startChange({ namespace, verb, filter, to, event: row.id }, onChanged);
+    const text = to ? `${one} ${link} ${to}` : one;
+    const label = to ? `${text}: ${row.id} of ${destination}` : `${one} ${row.id} ${link} ${destination}`;
+    return h(Button, { key: label, class: 'small', label, unavailable, onClick }, h(Icon, { name: icon }), text);
   });
   const reasons = [...new Set(actions.flatMap(({ unavailable }) => unavailable ?? []))];
   return h(

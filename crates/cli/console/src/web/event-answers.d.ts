@@ -80,6 +80,8 @@ export interface DeliveryDetails extends DeliveryRow {
   teams: { label: string; outcome: Outcome; names: string[] }[];
   result: string | null;
   webhookIds: string[];
+  /** Resends to the entries whose `when` is exactly `false`. */
+  otherReceivers: (Action & { to: string })[];
 }
 
 export interface Payload {
@@ -92,6 +94,8 @@ export interface Payload {
 export interface Acceptance extends EventRow<DeliveryDetails> {
   heading: string | null;
   requestId: string | null;
+  /** True for an entry of a batch. The others have the same `requestId`. */
+  isEntry: boolean;
   bytes: number;
   payload: Payload | null;
 }

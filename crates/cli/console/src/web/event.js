@@ -124,6 +124,7 @@ const Delivery = ({ namespace, row, delivery }) => {
 /** @param {{ namespace: string, row: Acceptance, searched: string | undefined }} props */
 const AcceptanceView = ({ namespace, row, searched }) => {
   const { heading, acceptedAt, ingestor, gateway, eventId, requestId, recordId, deliveries, payload, bytes } = row;
+  const batch = link('events', { parameters: { ingestor, id: requestId ?? undefined } });
   /** @type {[string, Children][]} */
   const pairs = [
     ['Accepted', h('time', null, `${fullTime(acceptedAt)} UTC`)],
@@ -131,6 +132,7 @@ const AcceptanceView = ({ namespace, row, searched }) => {
     ['Gateway', gateway],
     ['Event id', code(eventId)],
     ['Request id', code(requestId)],
+    ['Batch', row.isEntry && requestId && h('a', { href: batch }, 'Show all its entries')],
     ['Record', code(recordId)],
   ];
   return h(

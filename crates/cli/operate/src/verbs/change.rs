@@ -12,6 +12,7 @@ mod commands;
 mod copies;
 mod journal;
 mod offer;
+mod other_receiver;
 mod request;
 mod result;
 mod target;
@@ -82,13 +83,14 @@ impl Change {
 
     fn new(request: Request) -> Self {
         let mut plan = Plan::default();
-        plan.target.clone_from(&request.to);
+        plan.other_receiver = request.other_receiver().map(str::to_owned);
         plan.only_cancelled = request.only_cancelled;
         // A search by a filter takes the outcomes of the other verbs, and also finds letters that have arrived after all.
         if request.verb == Verb::Resend || request.names_events() {
             plan.only.clone_from(&request.filter.outcomes);
         }
-        if request.to.is_some() {
+        if request.verb == Verb::Retry && request.to.is_some() {
+            plan.target.clone_from(&request.to);
             plan.only = vec![Outcome::Failed];
         }
         Self {

@@ -10,6 +10,7 @@ use command::{
     Failure,
     cluster::{self, text_at},
 };
+use decide::forward::is_switched_off;
 
 /// The fields of an Ingestor that the commands need.
 #[derive(Default)]
@@ -23,6 +24,8 @@ pub(super) struct IngestorInfo {
     /// The regions of `placement`, which are none for any. `None`: it has no `placement`.
     pub(super) regions: Option<Vec<String>>,
     pub(super) destinations: Vec<String>,
+    /// Those of `destinations` whose `when` is exactly `false`.
+    pub(super) switched_off: Vec<String>,
     /// The host of each Destination's service, as far as the status has it.
     pub(super) hosts: BTreeMap<String, String>,
     /// Empty without `placement.failover`.
@@ -71,6 +74,10 @@ pub(super) async fn list_ingestors(
                 .pointer("/spec/placement")
                 .map(|_| regions.map(str::to_owned).collect()),
             destinations: items("/spec/output/destinations").map(name).collect(),
+            switched_off: items("/spec/output/destinations")
+                .filter(|it| is_switched_off(text_at(it, "/when")))
+                .map(name)
+                .collect(),
             hosts: items("/status/destinations").filter_map(host).collect(),
             failover_destination: text("/spec/placement/failover/destination"),
             journals: journals

@@ -1,5 +1,6 @@
 //! Decides which deliveries a `retry`, `resend` or `cancel` changes, and why it leaves the others. It does no I/O.
 
+mod other_receiver;
 mod twins;
 
 use std::{
@@ -59,6 +60,9 @@ pub(super) enum LeftOut {
     NotSelected,
     SettledTwin,
     WaitingTwin,
+    NotDelivered,
+    NotCopyable,
+    ReceiverDeclines,
 }
 
 impl LeftOut {
@@ -105,6 +109,15 @@ impl LeftOut {
             Self::Owed => {
                 "owed to subscribers, so no other receiver gets it. Retry it without --to"
             }
+            Self::NotDelivered => {
+                "not delivered to --destination. --failed, --skipped and --unknown choose such events, and an id chooses any"
+            }
+            Self::NotCopyable => {
+                "the history doesn't have the event, or its Ingestor has no entry for --to"
+            }
+            Self::ReceiverDeclines => {
+                "the `when` of --to is false, or fails. Only one that is exactly `false` is ignored"
+            }
             Self::Changed => "delivered, given up or retried in the meantime",
         }
     }
@@ -132,6 +145,8 @@ pub(super) struct Plan {
     pub(super) shared: HashSet<String>,
     /// The Destination that gets dead letters in place of their own.
     pub(super) target: Option<String>,
+    /// The Destination that gets the copies of a resend, in place of the chosen one.
+    pub(super) other_receiver: Option<String>,
     /// The events that go to `target` from another Destination, each with the id of that delivery.
     pub(super) redirected: BTreeMap<EventIdentity, String>,
     /// The outcomes that flags have chosen. Empty: those that the verb is for.
@@ -201,6 +216,9 @@ impl Plan {
         event: &KeptRequest,
         id: Option<&str>,
     ) -> bool {
+        if let Some(receiver) = self.other_receiver.clone() {
+            return self.add_for(&receiver, journal, event, id);
+        }
         let is_named = |it: &Delivery| id.is_some_and(|id| is_id_of(id, it));
         let names_one = event.deliveries.iter().any(is_named);
         let is_chosen_by_flag =
@@ -305,11 +323,8 @@ impl Plan {
             && (has_team || !is_named)
     }
 
-    fn is_resendable(&self, event: &KeptRequest, delivery: &Delivery) -> bool {
-        let pair = (
-            name_of(&event.ingestor).to_owned(),
-            delivery.destination.clone(),
-        );
+    fn is_resendable(&self, event: &KeptRequest, destination: &str) -> bool {
+        let pair = (name_of(&event.ingestor).to_owned(), destination.to_owned());
         self.resendable.contains(&pair)
     }
 
@@ -322,7 +337,7 @@ impl Plan {
         let is_meant = match verb {
             Verb::Retry if self.only_cancelled => is_cancelled(delivery),
             Verb::Retry => is_forwarded || delivery.id.is_some(),
-            Verb::Resend => is_forwarded || self.is_resendable(event, delivery),
+            Verb::Resend => is_forwarded || self.is_resendable(event, &delivery.destination),
             Verb::Cancel => is_forwarded,
             // The outcome of a dead letter is `sent` if its event has arrived after all.
             Verb::CancelFailed => delivery
@@ -372,10 +387,20 @@ impl Plan {
         if delivery.id.is_some() {
             return None;
         }
-        if !self.is_resendable(event, delivery) {
+        if !self.is_resendable(event, &delivery.destination) {
             return Some(LeftOut::NotResendable);
         }
-        let (ingestor, destination) = (event.ingestor.clone(), delivery.destination.clone());
+        self.claim_history(journal, event, &delivery.destination)
+    }
+
+    /// Refuses an event that the history of another journal sends to this Destination.
+    fn claim_history(
+        &mut self,
+        journal: usize,
+        event: &KeptRequest,
+        destination: &str,
+    ) -> Option<LeftOut> {
+        let (ingestor, destination) = (event.ingestor.clone(), destination.to_owned());
         let key = (ingestor, destination, event.event_id.clone(), event.bytes);
         (*self.resent_by.entry(key).or_insert(journal) != journal).then_some(LeftOut::Duplicate)
     }

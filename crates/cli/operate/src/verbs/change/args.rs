@@ -4,7 +4,7 @@ use clap::builder::NonEmptyStringValueParser;
 
 use crate::{
     namespace::NamespaceFlags,
-    verbs::{EventFlags, ObjectFlags},
+    verbs::{EventFlags, ObjectFlags, parse_name},
 };
 use admin::history::{Outcome, parse_run_name};
 use api::names::is_subdomain;
@@ -83,6 +83,9 @@ pub struct ResendArgs {
     /// Instead of delivered events, those that were given up, also if their dead letters are gone. Not those whose dead letters are cancelled
     #[arg(long, conflicts_with = "subscriber", hide_short_help = true)]
     pub(super) failed: bool,
+    /// Send copies of the events of --destination to this other entry of their Ingestor, such as staging. Its `when` applies, unless that is exactly "false"
+    #[arg(long, value_name = "DESTINATION", conflicts_with = "subscriber", value_parser = |text: &str| parse_name("destination", text))]
+    pub(super) to: Option<String>,
     /// Use the webhook-id that each event first had at this Destination, so that the service can drop those that it has. A renamed Destination has other ids
     #[arg(long, conflicts_with = "run")]
     pub(super) same_id: bool,

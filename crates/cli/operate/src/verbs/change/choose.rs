@@ -41,7 +41,9 @@ impl Change {
             let text = format!("subscribers.when still decides which of the events {team} gets");
             finder.report.notes.push(Note::Remark(text));
         }
-        if let Some(name) = &self.request.to {
+        if let Some(name) = self.request.other_receiver() {
+            finder.require_other_receiver(name)?;
+        } else if let Some(name) = &self.request.to {
             finder.require_destination(name)?;
         }
         let observations = finder.destination.as_ref().filter(|it| *it == OBSERVATIONS);

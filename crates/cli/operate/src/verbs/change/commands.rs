@@ -56,11 +56,14 @@ pub async fn resend(
     environment: &Environment,
     streams: &mut Streams<'_>,
 ) -> Result<Exit, Failure> {
-    let request = Request {
+    let mut request = Request {
         run_name: (!args.same_id).then(|| args.run.clone().unwrap_or_else(random_run_name)),
         subscriber: args.subscriber.clone(),
         ..read(Verb::Resend, &args.common, args.outcomes(), streams)?
     };
+    if let Some(to) = &args.to {
+        request.send_to(to)?;
+    }
     run(request, &args.common, environment, streams).await
 }
 

@@ -83,6 +83,10 @@ impl Change {
     fn request_for(&self, ingestor: &str, batch: &Batch) -> ResendRequest {
         let mut request = ResendRequest {
             to: self.receiver_of(batch).to_owned(),
+            from: self
+                .request
+                .other_receiver()
+                .map(|_| batch.destination.clone()),
             run: self.request.run_name.clone(),
             subscriber: self.request.subscriber.clone(),
             ..ResendRequest::default()
@@ -99,6 +103,8 @@ impl Change {
             .any(|it| states.contains_key(it.as_str()));
         let why = if self.request.subscriber.is_some() {
             LeftOut::NotLacking
+        } else if self.request.other_receiver().is_some() {
+            LeftOut::ReceiverDeclines
         } else if self.request.verb == Verb::Resend && is_in_doubt {
             LeftOut::WhenFalse
         } else {

@@ -33,7 +33,7 @@ pub struct Request {
     pub(super) only_cancelled: bool,
     /// The only subscriber that a resend is for.
     pub(super) subscriber: Option<String>,
-    /// The Destination that gets dead letters in place of their own.
+    /// The Destination that gets dead letters in place of their own, or the copies of a resend.
     pub(super) to: Option<String>,
     pub(super) ignores_when: bool,
 }

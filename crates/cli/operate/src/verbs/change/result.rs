@@ -91,6 +91,12 @@ impl Change {
             .iter()
             .any(|it| states.contains_key(it.as_str()));
         match request.verb {
+            Verb::Resend if request.to.is_some() && request.run_name.is_some() => {
+                "Each is a copy with a new webhook-id, and its other deliveries stay as they are."
+            }
+            Verb::Resend if request.to.is_some() => {
+                "Each is a copy with this Destination's own webhook-id, and its other deliveries stay as they are."
+            }
             Verb::Resend if request.run_name.is_some() => {
                 "Each arrives again, with a new webhook-id."
             }
