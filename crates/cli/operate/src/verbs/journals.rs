@@ -147,7 +147,7 @@ impl Finder {
                         report.searched += answer.searched;
                         report.unjudged += answer.failures;
                         let mut events = answer.events;
-                        let times = Vec::from_iter(events.iter().map(|it| it.accepted_at));
+                        let times: Vec<_> = events.iter().map(|it| it.accepted_at).collect();
                         events.retain(is_wanted);
                         listing.advance(&events, &times, answer.next);
                         for event in events {

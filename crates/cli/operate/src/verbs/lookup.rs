@@ -61,7 +61,10 @@ pub struct Acceptance {
 impl AmbiguousId {
     /// `None`: all that a search for `id` has found is one event.
     pub(super) fn among(id: &str, found: &BTreeMap<EventKey, KeptRequest>) -> Option<Self> {
-        let names = BTreeSet::from_iter(found.keys().map(|it| (&it.ingestor, &it.event_id)));
+        let names: BTreeSet<_> = found
+            .keys()
+            .map(|it| (&it.ingestor, &it.event_id))
+            .collect();
         if names.len() < 2 {
             return None;
         }

@@ -51,7 +51,7 @@ impl Finder {
     pub(super) fn require_other_receiver(&mut self, to: &str) -> Result<(), Failure> {
         let has_entry = |it: &IngestorInfo, name: &str| it.destinations.iter().any(|it| it == name);
         let from = self.destination.clone().unwrap_or_default();
-        let mut chosen = Vec::from_iter(self.webhook_ingestors(&self.ingestor));
+        let mut chosen: Vec<_> = self.webhook_ingestors(&self.ingestor).collect();
         // A history also has the deliveries to a Destination whose entry is removed.
         if chosen.iter().any(|it| has_entry(it, &from)) {
             chosen.retain(|it| has_entry(it, &from));
@@ -59,7 +59,8 @@ impl Finder {
         if chosen.is_empty() {
             return self.explain_empty_result();
         }
-        let names = Vec::from_iter(chosen.iter().map(|it| it.qualified_name())).join(", ");
+        let names: Vec<_> = chosen.iter().map(|it| it.qualified_name()).collect();
+        let names = names.join(", ");
         chosen.retain(|it| has_entry(it, to));
         let fault = if chosen.is_empty() {
             format!(
