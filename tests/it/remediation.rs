@@ -2,6 +2,7 @@
 //! that a change is made exactly once although a core is killed.
 
 mod console;
+mod debounce;
 mod incidents;
 mod jobs;
 mod killed;

@@ -313,7 +313,7 @@ async fn bodies_keys_and_variables_are_shown() {
     let files = Files::new();
     let rule = json!({
         "match": { "ingestor": "in" }, "target": { "apiVersion": "batch/v1", "kind": "CronJob", "name": { "value": "scan" } },
-        "action": { "run": { "env": { "NAME": "event.details.name" } } }, "approval": "Automatic",
+        "action": { "run": { "env": { "NAME": "event.details.name" }, "debounce": { "key": "[event.details.name, 1]" } } }, "approval": "Automatic",
     });
     let objects = [
         (
@@ -339,6 +339,7 @@ async fn bodies_keys_and_variables_are_shown() {
         "`pagerDuty.key` failed",
         "RemediationRule shop/target takes 1 of 2",
         r#"  env.NAME: "a""#,
+        r#"  debounce.key: ["a",1]"#,
         "it starts no Job: action.run.env.NAME",
     ] {
         tried.prints(0, part);

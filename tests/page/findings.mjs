@@ -143,12 +143,16 @@ const showsFullRulesMissingPermissionsAndRefusals = async page => {
     });
   const status = 'demo/zen-remediator may not get configmaps in namespace demo.';
   const grant = `# ${status} This grants it:\napiVersion: rbac.authorization.k8s.io/v1\nkind: Role\nrules:\n  - { resources: [configmaps] }\n`;
-  await amend('**/api/**/rules', ({ found }) =>
-    Object.assign(found.page.rows[0], { state: 'atLimit', problem: '20 remediations are open', missed: 9 }),
-  );
+  const waiting = [{ observation: 'push-7', supersedes: 2, waitsFor: 'deploy-4' }];
+  await amend('**/api/**/rules', ({ found: { page: rules } }) => {
+    rules.rows.push({ ...rules.rows[0], name: 'deploy', superseded: 5, waitingCount: 2, waiting });
+    Object.assign(rules.rows[0], { state: 'atLimit', problem: '20 remediations are open', missed: 9 });
+  });
   await amend('**/api/**/remediations/*', json => Object.assign(json, { status, grant }));
   await go(page, 'Remediations');
   await page.getByRole('row', { name: /At its limit.*20 remediations are open.*9$/ }).waitFor();
+  const burst = /push-7 waits for the Job deploy-4 to end, in place of 2 older Observations\. And 1 more\..*2.*5/;
+  await page.getByRole('row', { name: burst }).waitFor();
   await page.getByRole('row', { name: 'Undone' }).click();
   await page.getByRole('button', { name: 'Copy the YAML' }).waitFor();
   assert.equal((await page.getByRole('article').locator('.code pre').innerText()).trim(), grant.trim());

@@ -127,6 +127,18 @@ creates:
     set: { spec: { action: { restart: null, run: { env: { A-B: spec.source } } }, target: { apiVersion: batch/v1, kind: CronJob }, approval: Automatic } }
     refused: spec.action.run.env
     says: names must be letters
+  - name: a debounce with its defaults
+    set: { spec: { action: { restart: null, run: { debounce: {} } }, target: { apiVersion: batch/v1, kind: CronJob }, approval: Automatic } }
+  - name: a debounce with a key and a period of 1h
+    set: { spec: { action: { restart: null, run: { debounce: { key: event.details.ref, period: 1h } } }, target: { apiVersion: batch/v1, kind: CronJob }, approval: Automatic } }
+  - name: a debounce of 0s
+    set: { spec: { action: { restart: null, run: { debounce: { period: 0s } } }, target: { apiVersion: batch/v1, kind: CronJob }, approval: Automatic } }
+    refused: spec.action.run.debounce.period
+    says: must be at least 1s and at most 1h
+  - name: a debounce of 1h1s
+    set: { spec: { action: { restart: null, run: { debounce: { period: 1h1s } } }, target: { apiVersion: batch/v1, kind: CronJob }, approval: Automatic } }
+    refused: spec.action.run.debounce.period
+    says: must be at least 1s and at most 1h
   - name: a run with a name of 63 characters
     set: { metadata: { name: "{n*63}" }, spec: { action: { restart: null, run: {} }, target: { apiVersion: batch/v1, kind: CronJob }, approval: Automatic } }
   - name: a run with a name of 64 characters

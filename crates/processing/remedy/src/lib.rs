@@ -11,9 +11,11 @@
 
 pub mod announcement;
 pub mod cause;
+pub mod debounce;
 pub mod gitops;
 pub mod hidden;
 pub mod jobs;
+pub mod mistakes;
 pub mod plan;
 pub mod reopenings;
 pub mod rules;

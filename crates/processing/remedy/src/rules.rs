@@ -14,7 +14,9 @@ use base::Millis;
 use cel::{Budget, Program, Scope, Value, Variable};
 use delivery::event_inputs;
 
-use crate::{Refusal, announcement::short_summary, cause::is_withdrawn, steps::parse_time};
+use crate::{
+    Refusal, announcement::short_summary, cause::is_withdrawn, debounce::Keying, steps::parse_time,
+};
 
 /// Namespace of Zen Fabric where no service account names it, as in `dev` and `validate`.
 const DEFAULT_SYSTEM_NAMESPACE: &str = "zen-system";
@@ -26,7 +28,7 @@ const COOLDOWN: Duration = Duration::from_mins(10);
 const DEFAULT_MAX_OPEN: u32 = 20;
 
 /// Age from which an Observation creates no remediation or Job: it may be a repetition, or its cause may be over.
-const MAX_AGE: Duration = Duration::from_hours(24);
+pub(crate) const MAX_AGE: Duration = Duration::from_hours(24);
 
 /// Period in which a `RemediationRule` changes the same object at most once without a person's approval.
 const ONCE_PER_OBJECT: Duration = Duration::from_hours(24);
@@ -49,6 +51,7 @@ pub struct Rule {
     name: Option<Program>,
     /// Variables of the rule's Jobs, by name.
     env: Vec<(String, Program)>,
+    keying: Option<Keying>,
     /// Namespace of Zen Fabric itself, which `target.allNamespaces` leaves out.
     pub system_namespace: String,
 }
@@ -72,12 +75,22 @@ impl Rule {
             let program = program.map_err(|error| ("action.run.env", error))?;
             Ok((name.clone(), program))
         });
+        let debounce = spec.action.run.as_ref().and_then(|it| it.debounce.as_ref());
+        let key = debounce.and_then(|it| it.key.as_ref());
+        let key = compile("action.run.debounce.key", key)?;
         Ok(Self {
             env: env.collect::<Result<_, _>>()?,
+            keying: debounce.map(|debounce| Keying::new(debounce, key)),
             when: compile("when", spec.when.as_ref())?,
             name: compile("target.name.expression", name)?,
             system_namespace: DEFAULT_SYSTEM_NAMESPACE.to_owned(),
         })
+    }
+
+    /// Returns the rule's `debounce`, if it has one.
+    #[must_use]
+    pub const fn keying(&self) -> Option<&Keying> {
+        self.keying.as_ref()
     }
 
     /// Returns the variables of the Job that a `RemediationRule` starts for an Observation. A variable that is null

@@ -148,6 +148,11 @@ export interface Rule {
   made: number;
   failed: number;
   missed: number;
+  /** Null if the rule has no `debounce`, and has superseded nothing. */
+  superseded: number | null;
+  waitingCount: number;
+  /** The first few of the waiting Observations. */
+  waiting: { observation: string; supersedes: number; waitsFor: string | null }[];
 }
 
 export type RuleList = Listed<{ page: Page<Rule> }>;

@@ -1,4 +1,4 @@
-// The remediation rules of a namespace: whether each works, and what it has made and missed.
+// The remediation rules of a namespace: whether each works, what it has made and missed, and what waits.
 
 import { Badge, Prose } from './components.js';
 import { count, number } from './format.js';
@@ -10,6 +10,7 @@ import { h } from './ui.js';
 /**
  * @import { Rule, RuleList } from './finding-answers.js'
  * @import { Tone } from './frame.js'
+ * @import { Column } from './table.js'
  */
 
 /**
@@ -25,8 +26,30 @@ const STATES = {
   disabled: ['Disabled', { tone: 'grey', icon: 'skip', quiet: true }],
 };
 
+/** @param {Rule['waiting'][number]} waiting */
+const describeWaiting = ({ observation, supersedes, waitsFor }) =>
+  `\`${observation}\` waits for ${waitsFor ? `the Job \`${waitsFor}\` to end` : 'its Job to start'}` +
+  (supersedes ? `, in place of ${count(supersedes, 'older Observation')}.` : '.');
+
 /** @param {Rule} rule */
-const drawName = ({ name, problem }) => [h('b', null, name), problem && h(Prose, { class: 'soft', text: problem })];
+const drawName = ({ name, problem, waiting, waitingCount }) => {
+  const more = waitingCount - waiting.length;
+  const lines = [problem, ...waiting.map(describeWaiting), more > 0 ? `And ${number(more)} more.` : null];
+  return [h('b', null, name), lines.map(text => text && h(Prose, { class: 'soft', text }))];
+};
+
+/**
+ * The columns that only rules with `debounce` fill.
+ * @type {Column<Rule>[]}
+ */
+const DEBOUNCE_COLUMNS = [
+  {
+    title: 'Waiting',
+    class: 'number',
+    cell: ({ superseded, waitingCount }) => (superseded === null && !waitingCount ? '–' : number(waitingCount)),
+  },
+  { title: 'Superseded', class: 'number', cell: ({ superseded }) => (superseded === null ? '–' : number(superseded)) },
+];
 
 /** @param {RuleList} answer */
 const drawRules = ({ found: { page } }) =>
@@ -38,6 +61,7 @@ const drawRules = ({ found: { page } }) =>
     columns: [
       { title: 'State', class: 'tight', cell: ({ state }) => h(Badge, STATES[state][1], STATES[state][0]) },
       { title: 'Rule', class: 'wide', cell: drawName },
+      ...(page.rows.some(rule => rule.superseded !== null || rule.waitingCount) ? DEBOUNCE_COLUMNS : []),
       { title: 'Made', class: 'number', cell: rule => number(rule.made) },
       { title: 'Failed', class: 'number', cell: rule => number(rule.failed) },
       {

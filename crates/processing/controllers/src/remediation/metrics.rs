@@ -8,13 +8,13 @@ use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
 use base::Millis;
 use ops::metrics::Registrar;
 
-/// Maximum number of rules that a core's metrics name. Each has eight time series.
+/// Maximum number of rules that a core's metrics name. Each has twelve time series.
 const MAX_LABELLED: usize = 500;
 
 /// One namespace gets a tenth of them.
 const MAX_LABELLED_PER_NAMESPACE: usize = MAX_LABELLED / 10;
 
-const OUTCOMES: [&str; 5] = ["made", "repeat", "ended", "missed", "failed"];
+const OUTCOMES: [&str; 6] = ["made", "repeat", "ended", "superseded", "missed", "failed"];
 
 /// Namespace and name of a rule.
 type Name = [String; 2];
@@ -24,6 +24,7 @@ pub struct Metrics {
     outcomes: IntCounterVec,
     open: IntGaugeVec,
     failed: IntGaugeVec,
+    waiting_keys: IntGaugeVec,
     wait: IntGaugeVec,
     blocked: IntGaugeVec,
     missed_at: IntGaugeVec,
@@ -61,9 +62,13 @@ impl Metrics {
                 "rule_failed_remediations",
                 "Remediations of a rule that have failed, until they are deleted.",
             )?,
+            waiting_keys: gauge(
+                "rule_waiting_keys",
+                "Keys of a rule's debounce whose Job has yet to start.",
+            )?,
             wait: gauge(
                 "rule_wait_seconds",
-                "Age of the Observation at which a rule waits; 0 if none waits.",
+                "Age of the Observation at which a rule waits, with debounce since it is due; 0 if none waits.",
             )?,
             blocked: gauge(
                 "rule_blocked_seconds",
@@ -128,6 +133,11 @@ impl RuleMetrics {
         }
     }
 
+    pub(super) fn set_waiting_keys(&self, count: usize) {
+        let gauge = self.all.waiting_keys.with_label_values(&self.labels());
+        gauge.set(i64::try_from(count).unwrap_or(i64::MAX));
+    }
+
     pub(super) fn set_times(
         &self,
         waiting_since: Option<Millis>,
@@ -162,6 +172,7 @@ impl Drop for RuleMetrics {
         for gauge in [
             &all.open,
             &all.failed,
+            &all.waiting_keys,
             &all.wait,
             &all.blocked,
             &all.missed_at,
@@ -189,7 +200,9 @@ mod tests {
         let new = metrics.of_rule("shop", "r").unwrap();
         new.count("missed");
         new.set_times(Some(Millis(1_000)), None, None, Millis(8_000));
+        new.set_waiting_keys(3);
         drop(old);
+        assert!(text().contains(r#"rule_waiting_keys{namespace="shop",rule="r"} 3"#));
         assert!(text().contains(r#"outcome="missed",rule="r"} 1"#));
         assert!(text().contains(r#"rule_wait_seconds{namespace="shop",rule="r"} 7"#));
         drop(new);

@@ -1,6 +1,7 @@
 //! Runs the loop of one `RemediationRule`: it creates remediations or Jobs for the Observations that match the rule.
 
 mod access;
+mod debounce;
 mod jobs;
 mod proposals;
 mod report;
@@ -35,7 +36,13 @@ use base::{IngestorUid, Millis};
 use decide::names;
 use informer::{Informer, InformerEvent};
 use ops::kube::{call, failure::Failure};
-use remedy::{Refusal, cause, reopenings::Reopenings, rules::Rule, steps::parse_time};
+use remedy::{
+    Refusal, cause,
+    debounce::{Bursts, Keying},
+    reopenings::Reopenings,
+    rules::Rule,
+    steps::parse_time,
+};
 use resources::{objects::ObjectReader, status::Target};
 
 /// How often to check whether the status of a `RemediationRule` has to be written.
@@ -52,8 +59,10 @@ enum Outcome {
     Made,
     /// Its target has a remediation already.
     Repeat,
-    /// Its alert has ended meanwhile.
+    /// Its alert has ended meanwhile, or it no longer matches at the end of its `debounce`.
     Ended,
+    /// A newer Observation of its key has taken its place.
+    Superseded,
     /// The rule gave it up.
     Missed,
     Failed(Refusal),
@@ -65,6 +74,7 @@ impl Outcome {
             Self::Made => "made",
             Self::Repeat => "repeat",
             Self::Ended => "ended",
+            Self::Superseded => "superseded",
             Self::Missed => "missed",
             Self::Failed(_) => "failed",
         }
@@ -79,7 +89,14 @@ struct RuleLoop {
     rule: RemediationRule,
     /// Compiled expressions of the rule, or the reason why they don't compile.
     compiled: Result<Rule, String>,
+    /// The status without `waiting`, which `bursts` has.
     status: RemediationRuleStatus,
+    bursts: Bursts,
+    /// When to look for keys that are due, and the pause after the next look that finds the rule at a limit.
+    next_survey_at: Instant,
+    pause_at_limit: Duration,
+    /// When an Observation last had to wait because too many other keys did.
+    too_many_keys_at: Option<Millis>,
     informer: Informer,
     /// Creation time of the newest Observation that was processed, or a later time from `watch_clock`.
     created_watermark: Millis,
@@ -108,7 +125,7 @@ struct RuleLoop {
     wait_reason: Option<ConditionState>,
     /// Creation time of the Observation that waits.
     waiting_since: Option<Millis>,
-    /// Counts of the status before the Observations that are being looked at. Another core would count these again.
+    /// The counts and `waiting` from before the Observations that are being looked at, which another core would repeat.
     status_before_batch: Option<RemediationRuleStatus>,
     /// Last reason why the rule couldn't be applied to an Observation, and when that was.
     last_failure: Option<(Refusal, Millis)>,
@@ -133,49 +150,17 @@ pub(super) async fn run(
             Err(failure) => tokio::time::sleep(retry_delay(&failure)).await,
         }
     };
-    let mut compiled =
-        Rule::new(&stored.spec).map_err(|(field, error)| format!("spec.{field}: {error}"));
-    if let (Ok(rule), Some(core)) = (&mut compiled, context.core_account()) {
-        rule.system_namespace.clone_from(&core.namespace);
-    }
-    let now = context.clock.instant();
-    let status = initial_status(&stored, context.clock.now());
-    let metrics = metrics.of_rule(&target.namespace, &target.name);
-    if metrics.is_none() {
-        warn!(namespace = %target.namespace, rule = %target.name, "a rule gets no metrics, since too many rules have some");
-    }
     // The remediations that exist already have to be counted once.
     wake.notify_one();
-    let mut rule_loop = RuleLoop {
-        informer: new_informer(&context, &stored),
-        created_watermark: Millis(0),
-        watch_clock: WatchClock::default(),
-        reopenings: Reopenings::default(),
-        status,
-        wake,
-        remediations: None,
-        listed_at: now,
-        present_uids: Vec::new(),
-        missing_access: None,
-        review_at: now,
-        context,
-        namespace_uid,
-        compiled,
-        is_cluster_wide: None,
-        unfinished_jobs: None,
-        job_starts: None,
-        accepted_variables: BTreeMap::new(),
-        wait_reason: None,
-        waiting_since: None,
-        metrics,
-        status_before_batch: None,
-        last_failure: None,
-        written_at: now,
-        rule: stored,
-    };
+    let mut rule_loop = RuleLoop::new(context, namespace_uid, stored, wake, &metrics);
     loop {
         rule_loop.write_status_if_due().await;
         rule_loop.recount_if_changed().await;
+        Box::pin(rule_loop.start_due_jobs()).await;
+        if rule_loop.bursts.has_leftovers() {
+            tokio::time::sleep(POLL_EVERY).await;
+            continue;
+        }
         let now = rule_loop.context.now();
         if rule_loop.compiled.is_ok() {
             rule_loop.informer.ask(now.instant);
@@ -220,6 +205,68 @@ fn new_informer(context: &Context, rule: &RemediationRule) -> Informer {
 }
 
 impl RuleLoop {
+    fn new(
+        context: Arc<Context>,
+        namespace_uid: IngestorUid,
+        stored: RemediationRule,
+        wake: Arc<Notify>,
+        metrics: &Metrics,
+    ) -> Self {
+        let mut compiled =
+            Rule::new(&stored.spec).map_err(|(field, error)| format!("spec.{field}: {error}"));
+        if let (Ok(rule), Some(core)) = (&mut compiled, context.core_account()) {
+            rule.system_namespace.clone_from(&core.namespace);
+        }
+        let now = context.clock.instant();
+        let mut status = initial_status(&stored, context.clock.now());
+        let period = compiled
+            .as_ref()
+            .ok()
+            .and_then(Rule::keying)
+            .map(Keying::period);
+        let bursts = Bursts::resume(
+            std::mem::take(&mut status.waiting),
+            period,
+            context.clock.now(),
+        );
+        let target = Target::of(&stored.metadata);
+        let metrics = metrics.of_rule(&target.namespace, &target.name);
+        if metrics.is_none() {
+            warn!(namespace = %target.namespace, rule = %target.name, "a rule gets no metrics, since too many rules have some");
+        }
+        Self {
+            informer: new_informer(&context, &stored),
+            created_watermark: Millis(0),
+            watch_clock: WatchClock::default(),
+            reopenings: Reopenings::default(),
+            status,
+            bursts,
+            next_survey_at: now,
+            too_many_keys_at: None,
+            pause_at_limit: jobs::RECOUNT_BACKOFF.0,
+            wake,
+            remediations: None,
+            listed_at: now,
+            present_uids: Vec::new(),
+            missing_access: None,
+            review_at: now,
+            context,
+            namespace_uid,
+            compiled,
+            is_cluster_wide: None,
+            unfinished_jobs: None,
+            job_starts: None,
+            accepted_variables: BTreeMap::new(),
+            wait_reason: None,
+            waiting_since: None,
+            metrics,
+            status_before_batch: None,
+            last_failure: None,
+            written_at: now,
+            rule: stored,
+        }
+    }
+
     /// Passes an event to the informer, applies the rule to new and reopened Observations, and commits their position.
     async fn on_informer_event(&mut self, event: InformerEvent) {
         let is_from_watch = matches!(event, InformerEvent::Change(_));
@@ -235,7 +282,7 @@ impl RuleLoop {
         self.informer.take(event, self.context.now(), jitter);
         if let Some(objects) = self.informer.feed.take_batch() {
             // Status writes during the batch keep the old counts, since the next owner would count the batch again.
-            self.status_before_batch = Some(self.status.clone());
+            self.status_before_batch = Some(self.status_with_waiting());
             self.apply_to(objects, is_from_watch).await;
             self.status_before_batch = None;
             let now = self.context.now();
@@ -292,18 +339,30 @@ impl RuleLoop {
                 let created_at = created_at(&observation.metadata);
                 self.created_watermark = self.created_watermark.max(created_at);
             }
-            let Some(target) = self.target_for(&observation, ignores_namespace) else {
+            if cause::observed_at(&observation) < created_at(&self.rule.metadata) {
                 continue;
+            }
+            let target = match self.target_for(&observation, ignores_namespace) {
+                Ok(Some(target)) => target,
+                Ok(None) => continue,
+                Err(refusal) => {
+                    self.record(&observation.name_any(), Outcome::Failed(refusal));
+                    continue;
+                }
             };
             let outcome = match &job_spec {
                 _ if self.context.is_trial => Outcome::Missed,
+                Some(run) if run.debounce.is_some() => {
+                    Box::pin(self.add_to_burst(&observation)).await;
+                    continue;
+                }
                 Some(run) => {
                     self.start_job_when_possible(&observation, &target.name, run)
                         .await
                 }
                 None => self.propose_when_possible(&observation, &target).await,
             };
-            self.record(&observation, outcome);
+            self.record(&observation.name_any(), outcome);
         }
     }
 
@@ -330,32 +389,25 @@ impl RuleLoop {
         }
     }
 
-    /// Returns the object to change for an Observation that is of the rule's Ingestor, is newer than it, and matches.
+    /// Returns the object to change for an Observation that is of the rule's Ingestor, and matches.
     fn target_for(
-        &mut self,
+        &self,
         observation: &Observation,
         is_cluster_wide: bool,
-    ) -> Option<ChangeTarget> {
-        let meta = &observation.metadata;
-        if cause::observed_at(observation) < created_at(&self.rule.metadata) {
-            return None;
-        }
-        let uid = meta.annotations.as_ref()?.get(INGESTOR_UID)?;
-        if Some(&**uid) != self.ingestor_uid().as_ref().map(|uid| &*uid.0) {
-            return None;
-        }
-        let rule = self.compiled.as_ref().ok()?;
-        match rule.target(&self.rule, &observation.spec, is_cluster_wide) {
-            Ok(target) => target,
-            Err(refusal) => {
-                self.record(observation, Outcome::Failed(refusal));
-                None
+    ) -> Result<Option<ChangeTarget>, Refusal> {
+        let uid = observation.annotations().get(INGESTOR_UID);
+        let is_of_ingestor =
+            uid.is_some_and(|uid| self.ingestor_uid().is_some_and(|it| *it.0 == **uid));
+        match &self.compiled {
+            Ok(rule) if is_of_ingestor => {
+                rule.target(&self.rule, &observation.spec, is_cluster_wide)
             }
+            Ok(_) | Err(_) => Ok(None),
         }
     }
 
-    /// Counts what became of an Observation, which ends its wait.
-    fn record(&mut self, observation: &Observation, outcome: Outcome) {
+    /// Counts what became of the Observation `name`, which ends its wait.
+    fn record(&mut self, name: &str, outcome: Outcome) {
         let now = self.context.clock.now();
         (self.wait_reason, self.waiting_since) = (None, None);
         if let Some(metrics) = &self.metrics {
@@ -364,6 +416,10 @@ impl RuleLoop {
         match outcome {
             Outcome::Made => self.status.made += 1,
             Outcome::Repeat | Outcome::Ended => self.status.passed_over += 1,
+            Outcome::Superseded => {
+                self.status.passed_over += 1;
+                *self.status.superseded.get_or_insert(0) += 1;
+            }
             Outcome::Missed => {
                 self.status.passed_over += 1;
                 *self.status.missed.get_or_insert(0) += 1;
@@ -371,7 +427,6 @@ impl RuleLoop {
             }
             Outcome::Failed(refusal) => {
                 self.status.failed += 1;
-                let name = observation.name_any();
                 let why = format!("Observation {name} led to no action: {}", refusal.message);
                 self.last_failure = Some((Refusal::new(refusal.reason, why), now));
             }

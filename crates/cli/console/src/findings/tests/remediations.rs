@@ -212,3 +212,28 @@ async fn full_rules_and_missed_alerts_come_first() {
     assert_eq!(column(&answer, "/missed"), [0, 9, 0]);
     assert_eq!(column(&answer, "/problem")[0], "20 are open");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_rule_names_a_few_waiting_observations_and_first_those_behind_a_job() {
+    let entry =
+        |name: &str| json!({ "key": name, "keyedBy": "e", "observation": name, "job": "j" });
+    let mut waiting = ["a", "b", "c", "d"].map(entry);
+    waiting[3]["waitsFor"] = "deploy-1".into();
+    let world = World::of(vec![
+        json!({ "metadata": { "name": "bursts" }, "status": { "superseded": 4, "waiting": waiting } }),
+        json!({ "metadata": { "name": "new" }, "spec": { "action": { "run": { "debounce": {} } } } }),
+        json!({ "metadata": { "name": "plain" } }),
+    ]);
+    let answer = world.person("ada").get("rules").await;
+    assert_eq!(
+        column(&answer, "/superseded"),
+        [json!(4), json!(0), json!(null)]
+    );
+    assert_eq!(column(&answer, "/waitingCount"), [4, 0, 0]);
+    let named = json!([
+        { "observation": "d", "supersedes": 0, "waitsFor": "deploy-1" },
+        { "observation": "a", "supersedes": 0, "waitsFor": null },
+        { "observation": "b", "supersedes": 0, "waitsFor": null },
+    ]);
+    assert_eq!(column(&answer, "/waiting")[0], named);
+}

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::title;
 use crate::{objects::kind, validate::Document};
-use api::{Destination, RemediationRule, decision::Identity};
+use api::{Destination, ObservationSpec, RemediationRule, decision::Identity};
 use decide::names;
 use delivery::{Choice, Item, Rules};
 use remedy::rules::Rule;
@@ -31,7 +31,7 @@ struct Match {
     succeeds: bool,
     error: Option<String>,
     target: Option<String>,
-    /// What expressions give, by the names of their fields: `body`, `key`, or `env.NAME`.
+    /// What expressions give, by the names of their fields: `body`, `key`, `debounce.key`, or `env.NAME`.
     values: BTreeMap<String, Value>,
 }
 
@@ -195,16 +195,29 @@ fn try_rule(rule: &RemediationRule, compiled: &Rule, item: &Item) -> Option<Matc
         Ok(target) => target?,
         Err(refusal) => return Some(Match::failure(refusal.message)),
     };
-    let variables = match compiled.variables(&observation) {
-        Ok(variables) => variables.into_iter(),
+    let values = match job_values(compiled, &observation) {
+        Ok(values) => values,
         Err(why) => return Some(Match::failure(format!("it starts no Job: {why}"))),
     };
     Some(Match {
         succeeds: true,
         target: Some(format!("{}/{}", target.kind, target.name)),
-        values: variables
-            .map(|(name, text)| (format!("env.{name}"), text.into()))
-            .collect(),
+        values,
         ..Match::default()
     })
+}
+
+/// Returns what the expressions of a rule's `run` give: the Job's variables, and the key of `debounce`.
+fn job_values(
+    rule: &Rule,
+    observation: &ObservationSpec,
+) -> Result<BTreeMap<String, Value>, String> {
+    let variables = rule.variables(observation)?.into_iter();
+    let variables = variables.map(|(name, text)| (format!("env.{name}"), text.into()));
+    let mut values: BTreeMap<String, Value> = variables.collect();
+    if let Some(keying) = rule.keying() {
+        let key = serde_json::from_str(&keying.key(observation)?).unwrap_or_default();
+        values.insert("debounce.key".to_owned(), key);
+    }
+    Ok(values)
 }

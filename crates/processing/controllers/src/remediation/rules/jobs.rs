@@ -18,12 +18,13 @@ use crate::{
 };
 use api::{
     Observation,
-    rule::{RuleTarget, RunJob},
+    rule::{RuleTarget, RunJob, debounce::WaitingObservation},
 };
 use base::backoff::doubled;
 use ops::kube::failure::{Cause, Failure, admission_text};
 use remedy::{
     Refusal,
+    debounce::mark_job,
     jobs::{self, hourly},
     rules::is_too_old,
 };
@@ -33,7 +34,34 @@ use resources::target::{ACCOUNT, Remediator};
 const BLOCKED_RETRY: Duration = Duration::from_secs(10);
 
 /// Shortest and longest time between two counts of the unfinished Jobs while there are as many as the rule allows.
-const RECOUNT_BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
+pub(super) const RECOUNT_BACKOFF: (Duration, Duration) =
+    (Duration::from_secs(1), Duration::from_secs(10));
+
+/// How an attempt to start a Job has ended.
+pub(super) enum Attempt {
+    Finished(Outcome),
+    /// This core may not write at the moment.
+    NotOwner,
+    /// The text says which limit of the rule is reached.
+    AtLimit(String),
+    /// Why the Job can't start, and how long to wait before the next attempt.
+    Blocked(Refusal, Duration),
+}
+
+impl From<StepError> for Attempt {
+    fn from(error: StepError) -> Self {
+        match error {
+            StepError::Permanent(refusal) | StepError::Withdrawn(refusal) => {
+                Self::Finished(Outcome::Failed(refusal))
+            }
+            StepError::Blocked(refusal) => Self::Blocked(refusal, BLOCKED_RETRY),
+            StepError::Transient(failure) | StepError::StatusWrite(failure) => {
+                let refusal = Refusal::new("Unavailable", failure.to_string());
+                Self::Blocked(refusal, retry_delay(&failure))
+            }
+        }
+    }
+}
 
 impl RuleLoop {
     /// Retries until the Job for an Observation has started, the event proves to be at fault, or the Observation is
@@ -47,29 +75,22 @@ impl RuleLoop {
         let observed_at = remedy::cause::observed_at(observation);
         let (mut recount_delay, max_delay) = RECOUNT_BACKOFF;
         while !is_too_old(&self.status, observed_at, self.context.now().wall) {
-            let (condition, wait) = match self.try_start_job(observation, cron_job, run).await {
-                Ok(true) => return Outcome::Made,
-                Ok(false) => {
-                    // This core may not write at the moment.
+            let attempt = self.try_start_job(observation, cron_job, run, None).await;
+            let (condition, wait) = match attempt.unwrap_or_else(Attempt::from) {
+                Attempt::Finished(outcome) => return outcome,
+                Attempt::NotOwner => {
                     tokio::time::sleep(POLL_EVERY).await;
                     continue;
                 }
-                Err(StepError::Permanent(refusal) | StepError::Withdrawn(refusal)) => {
-                    return Outcome::Failed(refusal);
-                }
-                Err(StepError::Blocked(refusal)) if refusal.reason == LIMIT_REACHED => {
+                Attempt::AtLimit(limit) => {
                     let wait = recount_delay;
                     recount_delay = doubled(recount_delay, 1, max_delay);
-                    (ConditionState::ok(LIMIT_REACHED, refusal.message), wait)
+                    (ConditionState::ok(LIMIT_REACHED, limit), wait)
                 }
-                Err(StepError::Blocked(refusal)) => {
-                    let condition = ConditionState::not_ok(refusal.reason, refusal.message);
-                    (condition, BLOCKED_RETRY)
-                }
-                Err(StepError::Transient(failure) | StepError::StatusWrite(failure)) => {
-                    let condition = ConditionState::not_ok("Unavailable", failure.to_string());
-                    (condition, retry_delay(&failure))
-                }
+                Attempt::Blocked(refusal, wait) => (
+                    ConditionState::not_ok(refusal.reason, refusal.message),
+                    wait,
+                ),
             };
             self.report_wait(observation, condition).await;
             tokio::time::sleep(wait).await;
@@ -78,13 +99,14 @@ impl RuleLoop {
     }
 
     /// Creates the Job for an Observation from the `CronJob`'s template, unless a limit of the rule is reached.
-    /// Returns false if this core doesn't own the namespace (`status_owner`), or may not write at the moment.
-    async fn try_start_job(
+    /// `debounced` is the Observation's entry in `status.waiting`, if it has one.
+    pub(super) async fn try_start_job(
         &mut self,
         observation: &Observation,
         cron_job: &str,
         run: &RunJob,
-    ) -> Result<bool, StepError> {
+        debounced: Option<&WaitingObservation>,
+    ) -> Result<Attempt, StepError> {
         let compiled = self.compiled.as_ref().map_err(String::clone);
         let variables = compiled.and_then(|rule| rule.variables(&observation.spec));
         let variables = variables.map_err(|why| StepError::permanent("ExpressionErrors", why))?;
@@ -96,20 +118,28 @@ impl RuleLoop {
         let namespace = self.rule.namespace().unwrap_or_default();
         let remediator = remediator(&self.context, namespace.clone());
         let template = read_template(&remediator, &self.rule.spec.target, cron_job).await?;
-        let (name, rule) = (self.name_for(observation), self.rule.name_any());
+        let name = debounced.map_or_else(|| self.name_for(observation), |it| it.job.clone());
+        let rule = self.rule.name_any();
         let names = (&*name, &*rule, &*observation.name_any());
-        let job = jobs::job(&template, names, &variables).map_err(StepError::Blocked)?;
+        let job_with = |variables: &BTreeMap<String, String>| -> Result<Value, Refusal> {
+            let mut job = jobs::job(&template, names, variables)?;
+            if let Some(waiting) = debounced {
+                mark_job(&mut job, waiting);
+            }
+            Ok(job)
+        };
+        let job = job_with(&variables).map_err(StepError::Blocked)?;
 
         let reached = self.reached_limit(&remediator, &job, run).await;
         if let Some(limit) = reached.map_err(|it| classify_job_failure(it, &namespace))? {
             let since = to_timestamp(remedy::cause::observed_at(observation));
             let why = format!("{limit}; Observations wait since {since}");
-            return Err(StepError::Blocked(Refusal::new(LIMIT_REACHED, why)));
+            return Ok(Attempt::AtLimit(why));
         }
         if self.context.status_owner(&self.namespace_uid).is_none() {
             // Another core may start Jobs meanwhile.
             self.forget_job_counts();
-            return Ok(false);
+            return Ok(Attempt::NotOwner);
         }
         match remediator.start(&name, &job).await {
             Ok(()) => self.count_started_job(variables),
@@ -118,7 +148,7 @@ impl RuleLoop {
             Err(failure) if is_invalid_job(&failure) => {
                 // A policy may demand one of the rule's variables, so those of an accepted Job are tried, too.
                 let harmless = [&BTreeMap::new(), &self.accepted_variables];
-                let harmless = harmless.map(|it| jobs::job(&template, names, it).ok());
+                let harmless = harmless.map(|it| job_with(it).ok());
                 let harmless: Vec<Value> = harmless.into_iter().flatten().collect();
                 let fault = find_fault(&remediator, &name, &job, &harmless).await;
                 return Err(fault.into_step_error(failure, &template, &namespace));
@@ -131,7 +161,7 @@ impl RuleLoop {
                 return Err(classify_job_failure(failure, &namespace));
             }
         }
-        Ok(true)
+        Ok(Attempt::Finished(Outcome::Made))
     }
 
     /// Returns a description of the limit, `perHour` or `atOnce`, that allows no further Job at the moment.
@@ -279,7 +309,7 @@ fn is_already_exists(failure: &Failure) -> bool {
 }
 
 /// Classifies a failed API call for a Job. A missing RBAC permission blocks it, with the YAML that grants it.
-fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
+pub(super) fn classify_job_failure(failure: Failure, namespace: &str) -> StepError {
     let grant = || job_grant_yaml(&failure.verb.to_string(), &failure.object, namespace);
     match rbac_refusal(&failure, grant) {
         Some(refusal) => StepError::Blocked(refusal),

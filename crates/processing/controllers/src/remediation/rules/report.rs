@@ -31,8 +31,9 @@ impl RuleLoop {
     pub(super) async fn write_status_if_due(&mut self) {
         Box::pin(self.review_access_if_due()).await;
         let now = self.context.now();
-        let base_status = self.status_before_batch.as_ref().unwrap_or(&self.status);
-        let mut status = base_status.clone();
+        let before_batch = self.status_before_batch.clone();
+        let mut status = before_batch.unwrap_or_else(|| self.status_with_waiting());
+        self.bursts.name_predecessors(&mut status.waiting);
         let generation = self.rule.metadata.generation;
         let (accepted, ready) = self.conditions();
         let old = self.rule.status.as_ref();
@@ -62,7 +63,9 @@ impl RuleLoop {
             // A changed message alone isn't urgent: it may name each new Observation.
             Some(old) if !have_same_reasons(&old.conditions, &status.conditions) => Duration::ZERO,
             None => Duration::ZERO,
-            Some(old) if count(old) != count(&status) => COUNTS_WRITE_INTERVAL,
+            Some(old) if count(old) != count(&status) || old.waiting != status.waiting => {
+                COUNTS_WRITE_INTERVAL
+            }
             Some(_) => IDLE_STATUS_INTERVAL,
         };
         if now.instant < self.written_at + wait {
@@ -88,6 +91,13 @@ impl RuleLoop {
         }
     }
 
+    pub(super) fn status_with_waiting(&self) -> RemediationRuleStatus {
+        RemediationRuleStatus {
+            waiting: self.bursts.to_status(),
+            ..self.status.clone()
+        }
+    }
+
     fn update_metrics(&self, conditions: &[Condition], now: Millis) {
         let Some(metrics) = &self.metrics else { return };
         let not_ready = conditions
@@ -100,8 +110,10 @@ impl RuleLoop {
             .waiting_since
             .filter(|_| self.rule.spec.action.run.is_none());
         let missed_at = parse_time(self.status.last_missed_time.as_ref());
+        metrics.set_waiting_keys(self.bursts.key_count());
+        let waits = [self.waiting_since, self.bursts.due_since(now)];
         metrics.set_times(
-            self.waiting_since,
+            waits.into_iter().flatten().min(),
             full_since.or(not_ready_since),
             missed_at,
             now,
@@ -121,7 +133,8 @@ impl RuleLoop {
             Ok(_) => ConditionState::ok("AsExpected", "the spec is applied"),
         };
         let feed_state = self.informer.feed.state();
-        let ready = match (feed_state, &self.wait_reason, self.recent_trouble()) {
+        let blocker = self.wait_reason.clone().or_else(|| self.debounce_trouble());
+        let ready = match (feed_state, blocker, self.recent_trouble()) {
             _ if self.context.is_trial => {
                 ConditionState::not_ok(trial::REASON, trial::NO_REMEDIATIONS)
             }
@@ -141,7 +154,7 @@ impl RuleLoop {
             {
                 denial.clone()
             }
-            (_, Some(blocker), _) => blocker.clone(),
+            (_, Some(blocker), _) => blocker,
             (_, _, Some(trouble)) => trouble,
             _ if let Some(warning) = &self.missing_access => warning.clone(),
             _ => {
@@ -159,7 +172,7 @@ impl RuleLoop {
         if let Some(at) = missed_at.filter(|at| is_recent(*at)) {
             let (count, at) = (self.status.missed.unwrap_or_default(), to_timestamp(at));
             let why = format!(
-                "Observations that didn't fit the rule's limits in time were given up: {count} so far, the last at {at}. Check their objects yourself"
+                "Observations that didn't fit the rule's limits in time, or were deleted while they waited, were given up: {count} so far, the last at {at}. Check their objects yourself"
             );
             return Some(ConditionState::ok(LIMIT_REACHED, why));
         }

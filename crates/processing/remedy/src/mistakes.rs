@@ -1,0 +1,10 @@
+//! Lists the wrong logic that tests can switch on in this crate, at the places that `planted!` marks.
+
+base::declare_mistakes! {
+    PositionStoredWithoutWaiting,
+    JobsNotListed,
+    LastReadIsNewest,
+    StartsBesidePredecessor,
+    ForgetsFormerKeying,
+    AgeIgnoresArrival,
+}
