@@ -282,7 +282,7 @@ async fn an_alarm_is_open_for_as_long_as_its_ingestor_has_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_sweep_ends_a_proposal_whose_end_was_missed() {
+async fn the_sweep_ends_a_proposal_whose_end_was_missed_or_refused() {
     let mut rig = Rig::new().await;
     let remediations = rig.api::<ZenAgentRemediation>();
     let phases = ["Proposed", "Succeeded", "Expired", "deleted"];
@@ -311,8 +311,17 @@ async fn the_sweep_ends_a_proposal_whose_end_was_missed() {
             patched.await.unwrap();
         }
     }
+    rig.fail(observations(Verb::Update), Fault::Forbidden);
     let _engine = rig.engine().await;
+    let until_refused = async |count: &str| {
+        let gauge = || rig.metric("engine_refused_states");
+        rig.until(count, async || gauge().as_deref() == Some(count))
+            .await;
+    };
+    until_refused("3").await;
+    rig.faults().clear();
     until_states(&rig, &["Decided", "Expired", "Open", "Withdrawn"]).await;
+    until_refused("0").await;
     let all = lifecycles(&rig).await;
     assert!(all.iter().all(|it| it.changed_at.is_some() != it.is_open()));
     sleep(Duration::from_mins(10)).await;

@@ -18,7 +18,10 @@ use super::{
     rules::{green_doors, ingestor, observation, observe, rule},
     world::{Core, REMEDIATIONS, Team, World, config_map, remediation, role, subject},
 };
-use crate::common::{api::ApiExt as _, assert_contains, eventually, found};
+use crate::{
+    command::zen_fabric,
+    common::{api::ApiExt as _, assert_contains, eventually, found},
+};
 
 const RULE: &str = "zen.watcher.io/v1/remediationrules/paint";
 
@@ -354,6 +357,13 @@ async fn an_unreadable_target_shows_before_and_after_a_change(world: &World) {
     assert_contains(grant, "a revert would go unnoticed");
     let grant = serde_saphyr::from_multiple::<Value>(grant).unwrap();
     assert_eq!(grant[0]["rules"][0]["resources"], json!(["configmaps"]));
+    core.until_metric("remediations_revert_unknown 1").await;
+    team.create(&ingestor(&team)).await;
+    let kubeconfig = world.cluster.kubeconfig(&User::admin());
+    let (namespace, kubeconfig) = (&team.name, kubeconfig.display());
+    let check = format!("check --timeout=0s -n {namespace} --kubeconfig {kubeconfig}");
+    let note = format!("note: Remediation {namespace}/paint can't read its target: RevertUnknown");
+    eventually(&note, async || zen_fabric(&check).await.err.contains(&note)).await;
     drop(core);
 
     let _core = world.core(&team);

@@ -19,7 +19,7 @@ use ops::ready::Readiness;
 use prometheus::Registry;
 use serde_json::{Value, json};
 
-use crate::common::{self, PATIENCE, found};
+use crate::common::{self, PATIENCE, eventually, found};
 
 /// Manifests of this project's roles and policies for remediations, as an installation without Helm applies them.
 const FILES: [&str; 3] = [
@@ -46,11 +46,22 @@ pub(super) struct Team {
 }
 
 /// A core that executes the remediations of one namespace until it is dropped.
-pub(super) struct Core(Tasks);
+pub(super) struct Core {
+    tasks: Tasks,
+    registry: Registry,
+}
+
+impl Core {
+    /// Waits until its metrics have this line.
+    pub(super) async fn until_metric(&self, line: &str) {
+        let text = || String::from_utf8(ops::metrics::text(&self.registry).unwrap()).unwrap();
+        eventually(line, async || text().lines().any(|it| it == line)).await;
+    }
+}
 
 impl Drop for Core {
     fn drop(&mut self) {
-        self.0.token().cancel();
+        self.tasks.token().cancel();
     }
 }
 
@@ -213,12 +224,12 @@ impl World {
     pub(super) fn core_with(client: Client, team: &Team) -> Core {
         static EPOCH: AtomicU64 = AtomicU64::new(1);
         let epoch = EPOCH.fetch_add(1, Ordering::SeqCst);
-        let tasks = Tasks::new();
+        let (tasks, registry) = (Tasks::new(), Registry::new());
         let clock = Arc::new(SystemClock);
         let engine = Engine::start(
             Options::new("pod-uid".to_owned(), epoch),
             Ports { client, clock },
-            &Registry::new(),
+            &registry,
             &Readiness::new(),
             &tasks,
         );
@@ -226,7 +237,7 @@ impl World {
         engine.gate(true);
         engine.set_holder(Some(Holder(format!("core-{epoch}#1").into())));
         engine.own(&[(Bucket::of(&team.uid), Epoch(epoch))]);
-        Core(tasks)
+        Core { tasks, registry }
     }
 }
 

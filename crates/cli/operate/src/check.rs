@@ -21,6 +21,7 @@ mod processes;
 mod regions;
 mod release;
 pub mod repeats;
+mod reverts;
 pub mod second_copies;
 mod store;
 mod team;
@@ -154,7 +155,7 @@ pub async fn run(
         status.show("A check fails. Waiting for it to pass; --timeout=0s doesn't wait");
         tokio::time::sleep(POLL_INTERVAL).await;
     };
-    // Not in each round, since the list may be long. The first finding says whether the cluster answers.
+    // Not in each round, since the lists may be long. The first finding says whether the cluster answers.
     if !args.is_only_fleet(environment) && findings.first().is_some_and(|it| it.ok) {
         let (namespace, name) = (args.namespace.as_deref(), args.fleet.as_deref());
         let fleet = FleetClient::connect(&args.cluster, namespace, name, environment)?;
@@ -162,6 +163,9 @@ pub async fn run(
         match Box::pin(open::check(&fleet.client, team)).await {
             Ok(count) => findings.extend(count),
             Err(note) => notes.extend(format!("note: {note}\n").bytes()),
+        }
+        for note in Box::pin(reverts::notes(&fleet.client, team)).await {
+            notes.extend(format!("note: {note}\n").bytes());
         }
     }
     if args.forward || command::variable(environment, "ZEN_FABRIC_FORWARD") == Some("true") {

@@ -236,7 +236,7 @@ fn reconcile(
             let work = match rule {
                 Some(rule) => rules::run(context, namespace_uid, rule, wake, metrics).boxed(),
                 None => NamespaceRemediations::new(context, namespace, namespace_uid)
-                    .run(wake)
+                    .run(wake, metrics.of_namespace())
                     .boxed(),
             };
             stop.run_until_cancelled(work).await;

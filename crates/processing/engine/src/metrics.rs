@@ -49,6 +49,7 @@ pub struct Metrics {
     pub status_writes: IntCounter,
     /// Observations that were removed at the end of their TTL.
     pub expired: IntCounter,
+    pub(crate) refused_states: IntGauge,
     /// Failed attempts to store in a journal what has become of events. They are repeated.
     pub commit_failures: IntCounter,
     /// Buckets that this core owns.
@@ -119,6 +120,10 @@ impl Metrics {
             expired: add.counter(
                 "engine_observations_expired_total",
                 "Observations removed by TTL.",
+            )?,
+            refused_states: add.gauge(
+                "engine_refused_states",
+                "Observations without an Ingestor, such as proposals, whose update was refused in the last sweep.",
             )?,
             commit_failures: add.counter("engine_commit_failures_total", "Commits tried again.")?,
             owned: add.gauge("engine_owned_buckets", "Buckets that are owned now.")?,

@@ -144,6 +144,7 @@ async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
         if sweeper.backlog.buckets() == 0 {
             // It never gets a turn, so its counts would stay for ever.
             sweeper.metrics.open.reset();
+            sweeper.metrics.refused_states.set(0);
         }
         if !is_needed && !schedule.take_turn(sweeper.backlog.buckets()) {
             early_pause = early_pause.saturating_sub(wait);
@@ -183,6 +184,8 @@ pub struct Swept {
     pub first: Option<Failure>,
     /// The first refused update of each Ingestor's Observations.
     refusals: BTreeMap<IngestorUid, String>,
+    /// Number of refused updates that no Ingestor's status can show.
+    refused_without_ingestor: i64,
 }
 
 impl Swept {
@@ -297,6 +300,8 @@ impl Sweeper {
         self.settle(unsettled, &mut swept).await?;
         let refusals = std::mem::take(&mut swept.refusals);
         self.refused_states.replace(refusals);
+        let gauge = &self.metrics.refused_states;
+        gauge.set(swept.refused_without_ingestor);
         Ok(swept)
     }
 

@@ -68,6 +68,13 @@ pub fn watch_pause(remediation: &ZenAgentRemediation, now: Millis) -> Option<Dur
     is_watched.then(|| age.clamp(SHORTEST_PAUSE, LONGEST_PAUSE))
 }
 
+/// Returns whether the last read of a patched target has failed.
+#[must_use]
+pub fn is_revert_unknown(remediation: &ZenAgentRemediation) -> bool {
+    let mut conditions = remediation.status.iter().flat_map(|it| &it.conditions);
+    conditions.any(|it| it.reason == REVERT_UNKNOWN)
+}
+
 /// Returns a message if a value that the remediation has patched is back at its former one in `object`.
 #[must_use]
 pub fn revert(remediation: &ZenAgentRemediation, title: &str, object: &Value) -> Option<String> {

@@ -1,4 +1,4 @@
-//! Lists the remediations that need a person: proposals, and those that can't go on.
+//! Lists the remediations that need a person: proposals, and those that can't go on or can't see a revert.
 
 use std::time::Duration;
 
@@ -12,7 +12,10 @@ use api::{ZenAgentRemediation, remediation::Phase};
 use base::Millis;
 use command::cluster;
 use ops::kube::failure::{Cause, Failure, Verb};
-use remedy::steps::{EXPIRES_AFTER, Step, next_step};
+use remedy::{
+    gitops::is_revert_unknown,
+    steps::{EXPIRES_AFTER, Step, next_step},
+};
 
 /// Longest time for the list. The browser waits 20 s.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -64,7 +67,20 @@ fn describe(remediation: &ZenAgentRemediation, now: Millis) -> Option<Problem> {
     let status = remediation.status.as_ref()?;
     let name = format!("{}/{}", remediation.namespace()?, remediation.name_any());
     let link = Link::Remediation(Object::named(&name));
-    let ready = status.conditions.first().filter(|it| it.status != "True")?;
+    let ready = status.conditions.first()?;
+    let of_condition = |level, summary: &str| {
+        let title = format!("Remediation {name} {summary}");
+        Some(Problem {
+            reason: Some(ready.reason.clone()),
+            ..Problem::new(level, title, first_line(&ready.message)).linked(link.clone())
+        })
+    };
+    if is_revert_unknown(remediation) {
+        return of_condition(Level::Warning, "can't read its target");
+    }
+    if ready.status == "True" {
+        return None;
+    }
     let proposed_at = status
         .proposed_at
         .as_ref()
@@ -75,11 +91,7 @@ fn describe(remediation: &ZenAgentRemediation, now: Millis) -> Option<Problem> {
             .is_some_and(|at| now.since(Millis(at.as_millisecond())) >= RULE_DECIDES_WITHIN);
     let is_under_way = matches!(status.phase, Some(Phase::Proposed | Phase::Running));
     if status.phase.is_none() || is_rule_late || (is_under_way && ready.reason == "Forbidden") {
-        let title = format!("Remediation {name} can't go on");
-        return Some(Problem {
-            reason: Some(ready.reason.clone()),
-            ..Problem::new(Level::Failure, title, first_line(&ready.message)).linked(link)
-        });
+        return of_condition(Level::Failure, "can't go on");
     }
     if status.phase != Some(Phase::Proposed) || !matches!(step, Step::Wait(_)) {
         return None;
@@ -139,6 +151,7 @@ mod tests {
             (json!("Running"), "Verifying", 0, None),
             (json!("Running"), "Forbidden", 0, Some(Level::Failure)),
             (json!("Failed"), "Forbidden", 0, None),
+            (json!("Succeeded"), "RevertUnknown", 0, Some(Level::Warning)),
         ] {
             let level = judge(phase.clone(), reason, now).map(|it| it.level);
             assert_eq!(level, expected, "{phase} {reason} {now}");

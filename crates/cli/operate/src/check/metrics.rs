@@ -94,11 +94,18 @@ pub fn left_store_message(name: &str, store: &str) -> String {
     )
 }
 
-/// A store of which the volume has no note may well have been drained, so it fails no check.
-pub(super) fn left_store_note(name: &str, answer: &Result<Bytes, String>) -> Option<String> {
-    let text = String::from_utf8_lossy(answer.as_ref().ok()?);
-    let is_unknown = left_store(&text)?.is_empty();
-    is_unknown.then(|| left_store_message(name, "its earlier store"))
+/// Returns what the metrics of the process `name` show that fails no check.
+pub(super) fn notes(name: &str, metrics: &[u8]) -> Vec<String> {
+    let text = String::from_utf8_lossy(metrics);
+    // A store of which the volume has no note may well have been drained.
+    let unknown_store = left_store(&text).filter(|url| url.is_empty());
+    let of_store = unknown_store.map(|_| left_store_message(name, "its earlier store"));
+    // One team's admission policy can cause this, and must not stop a rollout.
+    let refused = metric_value(&text, "engine_refused_states").filter(|count| *count > 0.0);
+    let of_states = refused.map(|count| format!(
+        "{name}: {count} proposals or other Observations stay open after their end, because the API server refuses to update them. The core's log names the first, and the cause: let cores update Observations"
+    ));
+    of_store.into_iter().chain(of_states).collect()
 }
 
 /// Returns the value of a metric without labels from the text of `/metrics`.
@@ -176,6 +183,13 @@ fn judge_metrics(name: &str, text: &str, now: i64, min_validity: Duration) -> Ve
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refused_states_are_noted() {
+        assert!(notes("core-0", b"zen_fabric_engine_refused_states 0\n").is_empty());
+        let noted = notes("core-0", b"zen_fabric_engine_refused_states 3\n");
+        assert!(noted[0].starts_with("core-0: 3 proposals "), "{noted:?}");
+    }
 
     #[test]
     fn metrics_are_judged() {

@@ -45,7 +45,7 @@ pub(super) async fn check(
             let known = admin_pods::get(&http, url, regions::PATH).await;
             other_regions.add(url, known.as_deref());
         }
-        if let Some(note) = metrics::left_store_note(url, &answer) {
+        for note in metrics::notes(url, text) {
             writeln!(streams.err, "note: {note}")?;
         }
         findings.extend(metrics::check(url, answer, args.certificates));
@@ -94,7 +94,7 @@ pub(super) async fn check(
             let known = get(pod, regions::PATH).await;
             other_regions.add(&pod.name, known.as_deref());
         }
-        if let Some(note) = metrics::left_store_note(&pod.name, &answer) {
+        for note in metrics::notes(&pod.name, text) {
             writeln!(streams.err, "note: {note}")?;
         }
         findings.extend(metrics::check(&pod.name, answer, args.certificates));

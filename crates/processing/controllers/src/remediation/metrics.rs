@@ -1,9 +1,9 @@
-//! Defines the metrics of remediation rules: what became of their Observations, and whether they are blocked.
+//! Defines the metrics of remediations, and of rules: what became of their Observations, and whether they are blocked.
 
 use std::{collections::HashMap, sync::Arc};
 
 use parking_lot::Mutex;
-use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use base::Millis;
 use ops::metrics::Registrar;
@@ -30,6 +30,7 @@ pub struct Metrics {
     missed_at: IntGaugeVec,
     /// Number of loops of each named rule. After a change of the rule, its old and new loop overlap for a moment.
     labelled: Arc<Mutex<HashMap<Name, usize>>>,
+    revert_unknown: IntGauge,
 }
 
 impl Metrics {
@@ -79,7 +80,18 @@ impl Metrics {
                 "When a rule last gave up an Observation, in Unix seconds; 0 if it never has.",
             )?,
             labelled: Arc::default(),
+            revert_unknown: add.gauge(
+                "remediations_revert_unknown",
+                "Remediations whose patched target can't be read, so that a revert would go unnoticed.",
+            )?,
         })
+    }
+
+    pub(super) fn of_namespace(&self) -> NamespaceMetrics {
+        NamespaceMetrics {
+            revert_unknown: self.revert_unknown.clone(),
+            own_count: 0,
+        }
     }
 
     /// Returns the time series of a rule; `None` if too many rules have some.
@@ -103,6 +115,26 @@ impl Metrics {
             all: self.clone(),
             name,
         })
+    }
+}
+
+/// What one namespace adds to a core's sum, until its loop drops this.
+pub(super) struct NamespaceMetrics {
+    revert_unknown: IntGauge,
+    own_count: i64,
+}
+
+impl NamespaceMetrics {
+    pub(super) fn set_revert_unknown(&mut self, count: usize) {
+        let count = i64::try_from(count).unwrap_or(i64::MAX);
+        self.revert_unknown.add(count - self.own_count);
+        self.own_count = count;
+    }
+}
+
+impl Drop for NamespaceMetrics {
+    fn drop(&mut self) {
+        self.set_revert_unknown(0);
     }
 }
 
@@ -206,7 +238,19 @@ mod tests {
         assert!(text().contains(r#"outcome="missed",rule="r"} 1"#));
         assert!(text().contains(r#"rule_wait_seconds{namespace="shop",rule="r"} 7"#));
         drop(new);
-        assert_eq!(text(), "");
+        assert!(!text().contains("rule_"), "{}", text());
+    }
+
+    #[test]
+    fn a_namespace_counts_as_long_as_its_loop_runs() {
+        let metrics = Metrics::register(&Registry::new()).unwrap();
+        let (mut shop, mut bank) = (metrics.of_namespace(), metrics.of_namespace());
+        shop.set_revert_unknown(3);
+        bank.set_revert_unknown(1);
+        shop.set_revert_unknown(2);
+        assert_eq!(metrics.revert_unknown.get(), 3);
+        drop(shop);
+        assert_eq!(metrics.revert_unknown.get(), 1);
     }
 
     #[test]

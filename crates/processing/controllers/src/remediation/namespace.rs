@@ -13,6 +13,7 @@ use tracing::{debug, warn};
 
 use super::{
     cause::{LaterAlerts, standings},
+    metrics::NamespaceMetrics,
     remediator,
     target::{StepError, retry_delay},
 };
@@ -29,6 +30,7 @@ use ops::{
 use remedy::{
     Refusal,
     cause::{Cause, Standings},
+    gitops::is_revert_unknown,
     steps::{Step, end_message, next_step, waiting_reason},
 };
 use resources::{
@@ -108,7 +110,7 @@ impl NamespaceRemediations {
     }
 
     /// Carries out the namespace's remediations until dropped, which is always safe: their statuses hold all progress.
-    pub(super) async fn run(mut self, wake: Arc<Notify>) {
+    pub(super) async fn run(mut self, wake: Arc<Notify>, mut metrics: NamespaceMetrics) {
         loop {
             let wait = match call::list(&self.context.client, &self.namespace).await {
                 Ok(remediations) => self.advance_all(remediations).await,
@@ -117,6 +119,11 @@ impl NamespaceRemediations {
                     retry_delay(&failure)
                 }
             };
+            let unknown = self
+                .remediations
+                .values()
+                .filter(|it| is_revert_unknown(it));
+            metrics.set_revert_unknown(unknown.count());
             tokio::select! {
                 () = wake.notified() => {}
                 () = tokio::time::sleep(wait) => {}

@@ -228,8 +228,7 @@ impl StepRunner<'_> {
             Ok::<_, StepError>((target.title, object))
         };
         let status = self.stored_status();
-        let mut conditions = status.conditions.iter();
-        let was_unknown = conditions.any(|it| it.reason == gitops::REVERT_UNKNOWN);
+        let was_unknown = gitops::is_revert_unknown(self.remediation);
         let ready = match reading.await {
             Ok((title, Some(object))) if let Some(why) = self.revert(&title, &object) => {
                 return self.end_as_reverted(why).await;

@@ -86,9 +86,13 @@ impl Sweeper {
 
     /// Notes that a state couldn't be written.
     fn note_unwritten(&self, owner: IngestorUid, failure: Failure, swept: &mut Swept) {
-        if is_refused_update(&failure) && self.context.ingestors.get(&owner).is_some() {
-            let first = swept.refusals.entry(owner);
-            first.or_insert_with(|| failure.to_string());
+        if is_refused_update(&failure) {
+            if self.context.ingestors.get(&owner).is_some() {
+                let first = swept.refusals.entry(owner);
+                first.or_insert_with(|| failure.to_string());
+            } else {
+                swept.refused_without_ingestor += 1;
+            }
         }
         swept.note(failure);
     }
