@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use base::Bucket;
+use base::{BUCKETS, Bucket};
 
 use self::rates::BucketLoads;
 use super::{metrics::set_gauge, shared::Shared};
@@ -18,7 +18,7 @@ const MEASURE_EVERY: Duration = Duration::from_secs(1);
 /// Measures the event rate of each owned bucket once a second, and reports the loads for balancing between cores.
 pub(super) async fn run(shared: Arc<Shared>) -> ! {
     let mut load_meter = BucketLoads::default();
-    let mut last_counts: BTreeMap<Bucket, u64> = BTreeMap::new();
+    let mut last_counts = vec![None; usize::from(BUCKETS)];
     let (mut cache_version, mut ingestor_counts) = (None, BTreeMap::new());
     let changes = shared.ingestors.changes();
     loop {
@@ -30,11 +30,12 @@ pub(super) async fn run(shared: Arc<Shared>) -> ! {
         }
         let owned_buckets = shared.owned_buckets();
         set_gauge(&shared.metrics.owned, owned_buckets.len());
-        let mut newly_finished = BTreeMap::new();
+        let mut newly_finished = Vec::with_capacity(owned_buckets.len());
         for bucket in owned_buckets.keys().copied() {
             let total = shared.finished_count(bucket);
-            let before = last_counts.insert(bucket, total).unwrap_or(total);
-            newly_finished.insert(bucket, total.saturating_sub(before));
+            let last = last_counts.get_mut(usize::from(bucket.0));
+            let before = last.and_then(|it| it.replace(total)).unwrap_or(total);
+            newly_finished.push((bucket, total.saturating_sub(before)));
         }
         if let Some(loads) =
             load_meter.measure(shared.clock.instant(), &newly_finished, &ingestor_counts)

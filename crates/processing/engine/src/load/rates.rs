@@ -16,55 +16,64 @@ const REPORT_EVERY: Duration = Duration::from_secs(30);
 /// Load of each bucket: its smoothed events a second, and at least its number of Ingestors, to spread idle ones.
 #[derive(Debug, Default)]
 pub(super) struct BucketLoads {
+    /// Only of the buckets that have had events, so that a thousand idle ones cost little each second.
     rates: BTreeMap<Bucket, f64>,
-    reported: BTreeMap<Bucket, u32>,
+    reported: Vec<(Bucket, u32)>,
     measured_at: Option<Instant>,
     reported_at: Option<Instant>,
 }
 
 impl BucketLoads {
-    /// Updates each owned bucket's load; `finished` has the number of its events finished since the last call. Returns
-    /// all loads if they must be reported: one has changed by more than a tenth, or `REPORT_EVERY` has passed.
+    /// Updates each owned bucket's load. `finished` has them in order, each with the number of its events finished
+    /// since the last call. Returns all loads if they must be reported: one has changed by more than a tenth, or
+    /// `REPORT_EVERY` has passed.
     pub(super) fn measure(
         &mut self,
         now: Instant,
-        finished: &BTreeMap<Bucket, u64>,
+        finished: &[(Bucket, u64)],
         ingestor_counts: &BTreeMap<Bucket, u32>,
     ) -> Option<Vec<(Bucket, u32)>> {
         let previous_at = self.measured_at.replace(now);
-        self.rates.retain(|bucket, _| finished.contains_key(bucket));
         let elapsed = now.saturating_duration_since(previous_at.unwrap_or(now));
-        let seconds = elapsed.as_secs_f64();
-        for (bucket, count) in finished {
-            let rate = self.rates.entry(*bucket).or_insert(0.0);
-            if seconds > 0.0 {
-                let weight = 1.0 - (-seconds / SMOOTHING.as_secs_f64()).exp();
-                *rate += (to_f64(*count) / seconds - *rate) * weight;
-            }
-        }
-        let load = |(bucket, rate): (&Bucket, &f64)| {
+        self.update_rates(finished, elapsed.as_secs_f64());
+        let load = |(bucket, _): &(Bucket, u64)| {
+            let rate = self.rates.get(bucket).copied().map_or(0, round_to_u32);
             let minimum = ingestor_counts.get(bucket).copied().unwrap_or(0);
-            (*bucket, round_to_u32(*rate).max(minimum))
+            (*bucket, rate.max(minimum))
         };
-        let loads: BTreeMap<Bucket, u32> = self.rates.iter().map(load).collect();
+        let loads: Vec<_> = finished.iter().map(load).collect();
         let is_report_due = self
             .reported_at
             .is_none_or(|at| now.saturating_duration_since(at) >= REPORT_EVERY);
+        let mut pairs = self.reported.iter().zip(&loads);
         let has_changed = loads.len() != self.reported.len()
-            || loads.iter().any(|(bucket, load)| {
-                differs_by_a_tenth(self.reported.get(bucket).copied(), *load)
-            });
+            || pairs.any(|(old, new)| old.0 != new.0 || differs_by_a_tenth(old.1, new.1));
         if loads.is_empty() || !(is_report_due || has_changed) {
             return None;
         }
         self.reported_at = Some(now);
         self.reported.clone_from(&loads);
-        Some(loads.into_iter().collect())
+        Some(loads)
+    }
+
+    fn update_rates(&mut self, finished: &[(Bucket, u64)], seconds: f64) {
+        let is_owned = |bucket: &Bucket| finished.binary_search_by_key(bucket, |it| it.0).is_ok();
+        self.rates.retain(|bucket, _| is_owned(bucket));
+        if seconds <= 0.0 {
+            return;
+        }
+        let weight = 1.0 - (-seconds / SMOOTHING.as_secs_f64()).exp();
+        for rate in self.rates.values_mut() {
+            *rate *= 1.0 - weight;
+        }
+        for (bucket, count) in finished.iter().filter(|(_, count)| *count > 0) {
+            *self.rates.entry(*bucket).or_default() += to_f64(*count) / seconds * weight;
+        }
     }
 }
 
-fn differs_by_a_tenth(before: Option<u32>, now: u32) -> bool {
-    before.is_none_or(|before| u64::from(now.abs_diff(before)) * 10 > u64::from(before))
+fn differs_by_a_tenth(before: u32, now: u32) -> bool {
+    u64::from(now.abs_diff(before)) * 10 > u64::from(before)
 }
 
 fn to_f64(count: u64) -> f64 {
@@ -104,7 +113,7 @@ mod tests {
 
         fn second(&mut self, events: u64) -> Option<u32> {
             self.now += Duration::from_secs(1);
-            let ended = BTreeMap::from([(BUCKET, events)]);
+            let ended = [(BUCKET, events)];
             let reported = self.load.measure(self.now, &ended, &self.ingestors)?;
             assert_eq!(reported.len(), 1);
             Some(reported[0].1)
@@ -143,8 +152,7 @@ mod tests {
         let mut bench = Bench::new(1);
         bench.second(3_000);
         bench.second(3_000);
-        let none = BTreeMap::new();
-        let reported = bench.load.measure(bench.now, &none, &bench.ingestors);
+        let reported = bench.load.measure(bench.now, &[], &bench.ingestors);
         assert_eq!(reported, None);
         assert_eq!(bench.second(0), Some(1), "and begins anew");
     }

@@ -54,7 +54,7 @@ impl ChangeTracker {
         };
         let (mut changed, mut is_all_stale) = (BTreeSet::new(), self.holder != holder);
         let mut stale_buckets = BTreeSet::new();
-        if !Arc::ptr_eq(&self.owned, &owned_buckets) {
+        if !Arc::ptr_eq(&self.owned, &owned_buckets) && self.owned != owned_buckets {
             let differs = |bucket: &&Bucket| self.owned.get(bucket) != owned_buckets.get(bucket);
             stale_buckets.extend(
                 self.owned
