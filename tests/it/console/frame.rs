@@ -4,7 +4,7 @@ use std::process::Command;
 
 use http::Request;
 use http_body_util::Full;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::Console;
 use crate::{
@@ -42,13 +42,8 @@ async fn dev_and_ui_serve_the_same_console_behind_the_same_guards() {
             (&json!({}), &json!(null))
         );
         assert_eq!(me["gateways"][0]["name"], "local");
-        let pasted = format!(
-            "{} get events -n demo",
-            me["commandPrefix"].as_str().unwrap()
-        );
-        let mut shell = Command::new("/bin/sh");
-        stdout_of(shell.args(["-c", &pasted]).env_clear().current_dir("/"));
 
+        a_pasted_command_reaches_the_cluster(console).await;
         each_view_and_file_is_served(console).await;
         data_needs_the_token_and_a_local_name(console).await;
         another_site_cannot_post(console).await;
@@ -66,6 +61,20 @@ async fn dev_and_ui_serve_the_same_console_behind_the_same_guards() {
     let warning = without_token.line_with("but no events").await;
     assert_contains(&warning, "admin-token");
     without_token.line_with("The Observations of demo").await;
+}
+
+/// The first steps end with `listen`, which never exits, so another command takes its place.
+async fn a_pasted_command_reaches_the_cluster(console: &Console) {
+    let prefix_in = |overview: &Value| {
+        let last_step = overview["start"]["steps"].as_array()?.last()?;
+        let (prefix, _) = last_step["snippets"][0].as_str()?.split_once(" listen ")?;
+        Some(prefix.to_owned())
+    };
+    let path = "/api/namespaces/demo/overview";
+    let overview = console.until(path, None, |it| prefix_in(it).is_some());
+    let pasted = format!("{} get events -n demo", prefix_in(&overview.await).unwrap());
+    let mut shell = Command::new("/bin/sh");
+    stdout_of(shell.args(["-c", &pasted]).env_clear().current_dir("/"));
 }
 
 async fn a_mistyped_namespace_is_an_error(dev: &Dev) {

@@ -396,19 +396,7 @@ async fn a_listed_renewal_triggers_nothing(world: &World) {
     team.patch(path, &renewal).await.unwrap();
     next_second().await;
     observe(&team, &source, "new").await;
-    // The previous owner had handled the finding, and was about to list because its watch had expired.
-    let previous = Team {
-        client: world.cluster.client(&User::core()).unwrap(),
-        ..world.as_user(&team, "writer")
-    };
-    let status = json!({ "status": {
-        "handledUntil": created["creationTimestamp"],
-        "source": { "of": "rule", "version": created["resourceVersion"], "list": {} },
-    } });
-    previous
-        .patch(&format!("{RULE}/status"), &status)
-        .await
-        .unwrap();
+    world.expire_watch_after(&team, "paint", &created).await;
     let _core = world.core(&team);
     until_count(&team, "made", 1).await;
     assert_eq!(

@@ -3,7 +3,6 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use cluster::User;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -294,17 +293,7 @@ pub(super) async fn each_reopening_starts_one_job(world: &World) {
     // Creation times have whole seconds, and the next event must be younger than `handledUntil`.
     tokio::time::sleep(Duration::from_secs(1)).await;
     reopen().await;
-    // The previous owner had handled the finding's creation, and was about to list because its watch had expired.
-    let previous = Team {
-        client: world.cluster.client(&User::core()).unwrap(),
-        ..world.as_user(&team, "writer")
-    };
-    let status = json!({ "status": {
-        "handledUntil": created["creationTimestamp"],
-        "source": { "of": "rule", "version": created["resourceVersion"], "list": {} },
-    } });
-    let path = "zen.watcher.io/v1/remediationrules/scan/status";
-    previous.patch(path, &status).await.unwrap();
+    world.expire_watch_after(&team, "scan", &created).await;
     let core = world.core(&team);
     assert_eq!(finding_jobs_before("listed").await, 3);
     drop(core);

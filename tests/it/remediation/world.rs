@@ -213,6 +213,21 @@ impl World {
         }
     }
 
+    /// Writes the status of a rule's previous owner. That has handled the Observation with this metadata, and was about
+    /// to list because its watch had expired.
+    pub(super) async fn expire_watch_after(&self, team: &Team, rule: &str, metadata: &Value) {
+        let previous_owner = Team {
+            client: self.cluster.client(&User::core()).unwrap(),
+            ..self.as_user(team, "writer")
+        };
+        let status = json!({ "status": {
+            "handledUntil": metadata["creationTimestamp"],
+            "source": { "of": "rule", "version": metadata["resourceVersion"], "list": {} },
+        } });
+        let path = format!("zen.watcher.io/v1/remediationrules/{rule}/status");
+        previous_owner.patch(&path, &status).await.unwrap();
+    }
+
     /// Starts a core that executes the remediations of this namespace.
     pub(super) fn core(&self, team: &Team) -> Core {
         let client = self.cluster.client(&User::core()).unwrap();

@@ -17,7 +17,7 @@ use base::{tasks::Tasks, time::Clock};
 use command::Failure;
 use locate::{
     fleet::FleetClient,
-    following::{self, Follower, Sighting, Way},
+    following::{self, Follower, GatewayAccess, Sighting},
     journals::Journals,
 };
 use wire::FleetNames;
@@ -80,7 +80,7 @@ pub struct Identity {
     /// The cluster's name for people, if it has one.
     pub cluster: Option<String>,
     pub namespaces: Offer,
-    pub gateways: Way,
+    pub gateways: GatewayAccess,
     pub pasted: Pasted,
 }
 

@@ -42,7 +42,6 @@ struct Me {
     namespaces: Vec<String>,
     /// For commands that reach no cluster.
     program: String,
-    command_prefix: String,
     kubectl_prefix: String,
     #[serde(flatten)]
     access: Option<Access>,
@@ -92,7 +91,6 @@ async fn me(Asking(caller): Asking, Query(query): Query<MeQuery>) -> Answer<Me> 
         cluster: caller.cluster().map(str::to_owned),
         namespaces,
         program: caller.program().to_owned(),
-        command_prefix: caller.command_prefix().to_owned(),
         kubectl_prefix: caller.kubectl_prefix().to_owned(),
         access,
     };

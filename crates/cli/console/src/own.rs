@@ -14,7 +14,7 @@ use admin::{
     journals::StoreSource,
     token::{PAGE_FILE, Token},
 };
-use locate::{following::Way, http::TrustError, process::Transport};
+use locate::{following::GatewayAccess, http::TrustError, process::Transport};
 use ops::kube::kubeconfig::Selection;
 
 /// What only the gateway knows in whose process the console runs.
@@ -73,7 +73,10 @@ pub fn routes(host: Host, shared: Shared) -> Result<Router, TrustError> {
         kind,
         api: host.api,
         namespaces: Offer::Any { first: None },
-        gateways: Way::AdminPort(Arc::new(Transport::of_admin_port(token, host.admin_url)?)),
+        gateways: GatewayAccess::AdminPort(Arc::new(Transport::of_admin_port(
+            token,
+            host.admin_url,
+        )?)),
         pasted: cluster
             .as_ref()
             .map_or_else(Pasted::default, |it| Pasted::on_this_machine(Some(it))),

@@ -91,7 +91,7 @@ async fn connect(args: &Args, environment: &Environment) -> Result<(Caller, Name
     let team = &args.team;
     let (first, flags) = team.locate(team.namespace.as_deref(), environment)?;
     let fleet = FleetClient::connect(&flags, team.fleet_namespace.as_deref(), None, environment)?;
-    let gateways = team.way(&first, &fleet.names, environment)?;
+    let gateways = team.gateway_access(&first, &fleet.names, environment)?;
     let selection = match flags.access(environment) {
         Some(ClusterAccess::Kubeconfig(selection)) => Some(selection.with_fixed_context()?),
         Some(ClusterAccess::Pod) | None => None,

@@ -57,7 +57,7 @@ const LEVELS: Levels = Levels {
 
 /// How the gateways are reached.
 #[derive(Clone)]
-pub enum Way {
+pub enum GatewayAccess {
     /// All gateways of a fleet, at their port for teams, with the rights of `api`.
     TeamsPorts {
         api: kube::Client,
@@ -69,7 +69,7 @@ pub enum Way {
     Closed(String),
 }
 
-impl fmt::Debug for Way {
+impl fmt::Debug for GatewayAccess {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TeamsPorts { .. } => f.write_str("TeamsPorts"),
@@ -126,7 +126,7 @@ type Outcome = Result<Arc<Sighting>, Error>;
     reason = "a client of Kubernetes has none"
 )]
 pub struct Follower {
-    way: Way,
+    access: GatewayAccess,
     clock: Arc<dyn Clock>,
     tasks: Tasks,
     namespaces: Mutex<HashMap<String, Followed>>,
@@ -153,9 +153,9 @@ struct KeptSession(Mutex<Option<(Arc<Session>, Instant)>>);
 
 impl Follower {
     #[must_use]
-    pub fn new(way: Way, clock: Arc<dyn Clock>, tasks: Tasks) -> Self {
+    pub fn new(access: GatewayAccess, clock: Arc<dyn Clock>, tasks: Tasks) -> Self {
         Self {
-            way,
+            access,
             clock,
             tasks,
             namespaces: Mutex::default(),
@@ -196,10 +196,10 @@ impl Follower {
 
     fn start_lookup(&self, namespace: &str, session: &Arc<KeptSession>, now: Instant) -> Lookup {
         let (sender, outcome) = watch::channel(None);
-        let (way, namespace) = (self.way.clone(), namespace.to_owned());
+        let (access, namespace) = (self.access.clone(), namespace.to_owned());
         let session = Arc::clone(session);
         self.tasks.spawn_contained("gateway-lookup", async move {
-            let looking = Box::pin(look_up(way, &namespace, &session, now));
+            let looking = Box::pin(look_up(access, &namespace, &session, now));
             let outcome = timeout(LOOKUP_TIMEOUT, looking).await.unwrap_or_else(|_| {
                 Err(format!("cannot find the gateways: no answer within {LOOKUP_TIMEOUT:?}").into())
             });
@@ -253,18 +253,18 @@ impl KeptSession {
 }
 
 async fn look_up(
-    way: Way,
+    access: GatewayAccess,
     namespace: &str,
     session: &KeptSession,
     now: Instant,
 ) -> Result<Sighting, Failure> {
-    let (transports, api, level) = match way {
-        Way::Closed(why) => return Err(why.into()),
-        Way::AdminPort(transport) => {
+    let (transports, api, level) = match access {
+        GatewayAccess::Closed(why) => return Err(why.into()),
+        GatewayAccess::AdminPort(transport) => {
             transport.refresh().await;
             (vec![transport], None, LEVELS.wanted)
         }
-        Way::TeamsPorts { api, fleet } => {
+        GatewayAccess::TeamsPorts { api, fleet } => {
             let pods = teams_port::read_gateways(&api, &fleet).await?;
             let session = session.open(&api, namespace, now).await?;
             let ports = teams_port::followed(pods, &fleet, &session);

@@ -5,7 +5,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use futures::future::join_all;
 
 use crate::{
-    following::Way,
+    following::GatewayAccess,
     gateways::GatewayFlags,
     journals::{self, Gateways, Silent},
     namespace::Namespace,
@@ -71,18 +71,18 @@ impl TeamFlags {
     }
 
     /// Returns the way to the gateways of what [`Self::locate`] has found. It asks none.
-    pub fn way(
+    pub fn gateway_access(
         &self,
         namespace: &Namespace,
         fleet: &FleetNames,
         environment: &Environment,
-    ) -> Result<Way, Failure> {
+    ) -> Result<GatewayAccess, Failure> {
         let flags = GatewayFlags::of_team(self, Some(&namespace.name));
         Ok(match flags.local_transport(environment) {
             Err(failure) if failure.exit() == Exit::Usage => return Err(failure),
-            Err(failure) => Way::Closed(failure.in_one_line()),
-            Ok(Some(transport)) => Way::AdminPort(Arc::new(transport)),
-            Ok(None) => Way::TeamsPorts {
+            Err(failure) => GatewayAccess::Closed(failure.in_one_line()),
+            Ok(Some(transport)) => GatewayAccess::AdminPort(Arc::new(transport)),
+            Ok(None) => GatewayAccess::TeamsPorts {
                 api: namespace.api.clone(),
                 fleet: fleet.clone(),
             },

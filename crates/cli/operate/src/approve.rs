@@ -11,7 +11,7 @@ use kube::Client;
 use self::{
     outcome::{Outcome, await_outcome},
     plan::{Plan, check_allowed},
-    record::{NotRecorded, Seen},
+    record::{NotRecorded, ShownVersion},
 };
 use crate::terminal::read_answer;
 use api::{ZenAgentRemediation, remediation::Decision};
@@ -103,7 +103,7 @@ async fn decide(
         writeln!(streams.out, "nothing is decided")?;
         return Ok(Exit::Failure);
     }
-    let seen = Seen::of(&remediation);
+    let seen = ShownVersion::of(&remediation);
     let generation = match record::record(client, (namespace, name), &seen, decision).await {
         // Unwrapped, so that the program recognizes refused credentials.
         Err(NotRecorded::Api(failure)) => return Err((*failure).into()),

@@ -14,7 +14,7 @@ use crate::{
 use api::remediation::Decision;
 use operate::approve::{
     outcome::{Outcome, await_outcome},
-    record::{NotRecorded, Seen, record},
+    record::{NotRecorded, ShownVersion, record},
 };
 use ops::kube::failure::Verb;
 
@@ -25,7 +25,7 @@ const WAIT_FOR_OUTCOME: Duration = Duration::from_secs(4);
 pub(super) struct Request {
     decision: Decision,
     #[serde(flatten)]
-    seen: Seen,
+    seen: ShownVersion,
 }
 
 #[derive(Serialize)]

@@ -202,29 +202,18 @@ pub(super) struct Shown<'a> {
 
 impl ObservationRow {
     pub(super) fn fields(&self) -> Fields<'_> {
-        let [
-            name,
-            source,
-            event_type,
-            finding,
-            summary,
-            kind,
-            resource_namespace,
-            resource,
-            place,
-            state,
-        ] = self.texts.each();
+        let texts = self.texts.each();
         Fields {
-            name,
-            source,
-            event_type,
-            finding,
-            summary,
-            kind,
-            resource_namespace,
-            resource,
-            place,
-            state,
+            name: texts[0],
+            source: texts[1],
+            event_type: texts[2],
+            finding: texts[3],
+            summary: texts[4],
+            kind: texts[5],
+            resource_namespace: texts[6],
+            resource: texts[7],
+            place: texts[8],
+            state: texts[9],
         }
     }
 

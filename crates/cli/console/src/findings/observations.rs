@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{
     observation::{Fields, ObservationRow, Shown},
-    paging::{Place, page},
+    paging::{SortKey, page},
     row::Words,
 };
 use api::observation::Severity;
@@ -178,9 +178,9 @@ fn shown<'a>(line: &Line<&'a ObservationRow>) -> Line<Shown<'a>> {
     }
 }
 
-type PlacedLine<'a> = (Place<'a>, Line<&'a ObservationRow>);
+type KeyedLine<'a> = (SortKey<'a>, Line<&'a ObservationRow>);
 
-fn lines<'a>(rows: &[&'a ObservationRow], filter: &Filter) -> Vec<PlacedLine<'a>> {
+fn lines<'a>(rows: &[&'a ObservationRow], filter: &Filter) -> Vec<KeyedLine<'a>> {
     let line = |group: &[&'a ObservationRow]| line_of(group, filter.order);
     if filter.lines == Lines::Each {
         return rows.chunks(1).filter_map(line).collect();
@@ -192,14 +192,14 @@ fn lines<'a>(rows: &[&'a ObservationRow], filter: &Filter) -> Vec<PlacedLine<'a>
     groups.values().filter_map(|group| line(group)).collect()
 }
 
-fn line_of<'a>(group: &[&'a ObservationRow], order: Order) -> Option<PlacedLine<'a>> {
+fn line_of<'a>(group: &[&'a ObservationRow], order: Order) -> Option<KeyedLine<'a>> {
     let rows = || group.iter().copied();
     let (first, resources) = if let [only] = group {
         (*only, 1)
     } else {
         let fields = rows().map(ObservationRow::fields);
         let resources = fields.map(|it| (it.kind, it.resource_namespace, it.resource));
-        let first = rows().min_by_key(|row| place(row, 1, order))?;
+        let first = rows().min_by_key(|row| sort_key(row, 1, order))?;
         (first, resources.collect::<HashSet<_>>().len())
     };
     let line = Line {
@@ -208,10 +208,10 @@ fn line_of<'a>(group: &[&'a ObservationRow], order: Order) -> Option<PlacedLine<
         ended: rows().filter(|row| row.fields().has_ended()).count(),
         resources,
     };
-    Some((place(first, resources, order), line))
+    Some((sort_key(first, resources, order), line))
 }
 
-fn place(row: &ObservationRow, resources: usize, order: Order) -> Place<'_> {
+fn sort_key(row: &ObservationRow, resources: usize, order: Order) -> SortKey<'_> {
     let fields = row.fields();
     let [ended, severity, spread] = match order {
         Order::Newest => [0; 3],
@@ -225,7 +225,7 @@ fn place(row: &ObservationRow, resources: usize, order: Order) -> Place<'_> {
     let (accepted_at, position) = row.arrival;
     let [spread, second, accepted_at, position] =
         [spread, second, accepted_at, position].map(i64::saturating_neg);
-    Place {
+    SortKey {
         ranks: [ended, severity, spread, second, accepted_at, position],
         name: fields.name,
     }

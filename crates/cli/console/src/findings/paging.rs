@@ -1,6 +1,6 @@
 //! Cuts sorted lines into pages. It does no I/O.
 //!
-//! A cursor is the place of a page's first line. So a page keeps its beginning while lines before it come and go.
+//! A cursor is the sort key of a page's first line. So a page keeps its beginning while lines before it come and go.
 
 use std::{fmt, ops::RangeInclusive};
 
@@ -12,14 +12,14 @@ const PAGE_ROWS: usize = 100;
 /// Number of values by which a list sorts before the name.
 const RANKS: usize = 6;
 
-/// Where a line stands in its list: the least comes first. Names are unique, so no two lines share a place.
+/// The least comes first. Names are unique, so no two lines share a key.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place<'a> {
+pub(super) struct SortKey<'a> {
     pub(super) ranks: [i64; RANKS],
     pub(super) name: &'a str,
 }
 
-impl<'a> Place<'a> {
+impl<'a> SortKey<'a> {
     fn parse(cursor: &'a str) -> Option<Self> {
         let mut parts = cursor.splitn(RANKS + 1, '_');
         let mut ranks = [0; RANKS];
@@ -31,7 +31,7 @@ impl<'a> Place<'a> {
     }
 }
 
-impl fmt::Display for Place<'_> {
+impl fmt::Display for SortKey<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for rank in self.ranks {
             write!(f, "{rank}_")?;
@@ -53,12 +53,12 @@ pub(super) struct Page<T> {
 
 /// Returns the page that begins at `cursor`. If no line is left there, that is the last page.
 pub(super) fn page<L, T>(
-    mut lines: Vec<(Place<'_>, L)>,
+    mut lines: Vec<(SortKey<'_>, L)>,
     cursor: &str,
     show: impl Fn(&L) -> T,
 ) -> Page<T> {
-    let first = Place::parse(cursor);
-    let before = lines.iter().filter(|(place, _)| Some(*place) < first);
+    let first = SortKey::parse(cursor);
+    let before = lines.iter().filter(|(key, _)| Some(*key) < first);
     let mut skipped = before.count();
     if skipped == lines.len() {
         skipped = skipped.saturating_sub(PAGE_ROWS);
@@ -66,7 +66,7 @@ pub(super) fn page<L, T>(
     // Only this page is needed in order, and the beginnings of its neighbours.
     let (start, end) = (skipped.saturating_sub(PAGE_ROWS), skipped + PAGE_ROWS);
     sort_range(&mut lines, start..=end);
-    let cursor_at = |index: usize| lines.get(index).map(|(place, _)| place.to_string());
+    let cursor_at = |index: usize| lines.get(index).map(|(key, _)| key.to_string());
     let rows = lines.iter().skip(skipped).take(PAGE_ROWS);
     Page {
         rows: rows.map(|(_, line)| show(line)).collect(),
@@ -82,13 +82,13 @@ pub(super) fn page<L, T>(
 }
 
 /// Puts those lines into `range` that a whole sort would put there, in a time that grows only with the number of lines.
-fn sort_range<L>(mut lines: &mut [(Place<'_>, L)], range: RangeInclusive<usize>) {
+fn sort_range<L>(mut lines: &mut [(SortKey<'_>, L)], range: RangeInclusive<usize>) {
     let (start, end) = range.into_inner();
     if end < lines.len() {
-        (lines, _, _) = lines.select_nth_unstable_by_key(end, |(place, _)| *place);
+        (lines, _, _) = lines.select_nth_unstable_by_key(end, |(key, _)| *key);
     }
     if start < lines.len() {
-        (_, _, lines) = lines.select_nth_unstable_by_key(start, |(place, _)| *place);
+        (_, _, lines) = lines.select_nth_unstable_by_key(start, |(key, _)| *key);
     }
-    lines.sort_unstable_by_key(|(place, _)| *place);
+    lines.sort_unstable_by_key(|(key, _)| *key);
 }

@@ -17,7 +17,7 @@ use base::Millis;
 use command::cluster::text_at;
 use operate::approve::{
     plan::{NotAllowed, Plan, can_undo, check_allowed},
-    record::{Seen, pending_decision},
+    record::{ShownVersion, pending_decision},
 };
 use remedy::steps::EXPIRES_AFTER;
 
@@ -203,7 +203,7 @@ pub(super) fn details(remediation: &ZenAgentRemediation, viewer: &Viewer<'_>) ->
         "approvedBy": status.approved_by,
         "endedAt": status.ended_at,
         "pending": pending_decision(remediation),
-        "seen": Seen::of(remediation),
+        "seen": ShownVersion::of(remediation),
         "offers": offers(remediation, viewer),
     })
 }

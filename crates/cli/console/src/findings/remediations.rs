@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    paging::{Place, page},
+    paging::{SortKey, page},
     remediation::RemediationRow,
     row::Words,
 };
@@ -32,7 +32,7 @@ pub(super) fn select<'a>(rows: impl Iterator<Item = &'a RemediationRow>, filter:
             let expires = row.expires_at.unwrap_or(Timestamp::MAX).as_second();
             let created = row.created_at.map_or(0, Timestamp::as_second);
             let (ranks, name) = ([expires, -created, 0, 0, 0, 0], row.name.as_str());
-            lines.push((Place { ranks, name }, row));
+            lines.push((SortKey { ranks, name }, row));
         }
     }
     json!({ "phases": phases, "page": page(lines, &filter.cursor, |row| *row) })

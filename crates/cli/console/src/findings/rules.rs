@@ -4,7 +4,7 @@ use serde::{Deserialize as _, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    paging::{Place, page},
+    paging::{SortKey, page},
     row::{Row, bytes_of},
 };
 use api::{RemediationRule, rule::debounce::WaitingObservation};
@@ -132,7 +132,7 @@ pub(super) fn select<'a>(rows: impl Iterator<Item = &'a RuleRow>) -> Value {
     let lines = rows.map(|rule| {
         let missed = i64::try_from(rule.missed).unwrap_or(i64::MAX);
         let (ranks, name) = ([rule.state as i64, -missed, 0, 0, 0, 0], rule.name.as_str());
-        (Place { ranks, name }, rule)
+        (SortKey { ranks, name }, rule)
     });
     json!({ "page": page(lines.collect(), "", |rule| *rule) })
 }

@@ -21,7 +21,7 @@ use crate::{
     pasted::Pasted,
 };
 use base::{Millis, tasks::Tasks, testing::clock::RuntimeClock};
-use locate::following::Way;
+use locate::following::GatewayAccess;
 use wire::FleetNames;
 
 const NOW: Millis = Millis(1_772_400_000_000);
@@ -171,7 +171,7 @@ impl World {
             api: api.clone(),
             cluster: None,
             namespaces: Offer::Named(vec!["shop".to_owned(), "cart".to_owned()]),
-            gateways: Way::TeamsPorts {
+            gateways: GatewayAccess::TeamsPorts {
                 api,
                 fleet: fleet(),
             },

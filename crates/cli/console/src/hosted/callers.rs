@@ -19,7 +19,7 @@ use crate::{
     pasted::Pasted,
 };
 use base::{tasks::Tasks, time::Clock};
-use locate::{fleet::FleetClient, following::Way};
+use locate::{fleet::FleetClient, following::GatewayAccess};
 use ops::metrics::Registrar;
 
 /// Interval at which idle people are looked for.
@@ -32,12 +32,12 @@ pub(super) struct Callers {
     tasks: Tasks,
     cluster: Option<String>,
     clock: Arc<dyn Clock>,
-    visitors: Mutex<Visitors<Kept>>,
+    visitors: Mutex<Visitors<CachedCaller>>,
     people: IntGauge,
 }
 
 #[derive(Clone)]
-struct Kept {
+struct CachedCaller {
     caller: Arc<Caller>,
     last_review: Arc<LastReview>,
 }
@@ -70,9 +70,9 @@ impl Callers {
     ) -> Result<(Arc<Caller>, OwnedSemaphorePermit), Refusal> {
         let now = self.clock.instant();
         let mut visitors = self.visitors.lock();
-        let (kept, permit) = visitors.admit(person, now, |peer| self.welcome(person, peer))?;
+        let (cached, permit) = visitors.admit(person, now, |peer| self.welcome(person, peer))?;
         self.count(&visitors);
-        Ok((kept.caller, permit))
+        Ok((cached.caller, permit))
     }
 
     #[expect(clippy::infinite_loop, reason = "its task is dropped at the stop")]
@@ -86,7 +86,11 @@ impl Callers {
     }
 
     /// `peer` has the same groups as the newcomer.
-    fn welcome(&self, person: &Person, peer: Option<&Kept>) -> Result<Kept, Refusal> {
+    fn welcome(
+        &self,
+        person: &Person,
+        peer: Option<&CachedCaller>,
+    ) -> Result<CachedCaller, Refusal> {
         let api = impersonation::client_of(person, &self.fleet.client)?;
         let last_review = peer.map_or_else(Arc::default, |it| Arc::clone(&it.last_review));
         let reviewer = Reviewer {
@@ -102,7 +106,7 @@ impl Callers {
             kind: Kind::Hosted,
             cluster: self.cluster.clone(),
             namespaces: Offer::From(Arc::new(reviewer)),
-            gateways: Way::TeamsPorts {
+            gateways: GatewayAccess::TeamsPorts {
                 api: api.clone(),
                 fleet: self.fleet.names.clone(),
             },
@@ -110,13 +114,13 @@ impl Callers {
             pasted: Pasted::default(),
         };
         info!(person = person.name, groups = ?person.groups, "somebody has opened the console");
-        Ok(Kept {
+        Ok(CachedCaller {
             caller: Arc::new(Caller::new(identity, &self.shared)),
             last_review,
         })
     }
 
-    fn count(&self, visitors: &Visitors<Kept>) {
+    fn count(&self, visitors: &Visitors<CachedCaller>) {
         let count = i64::try_from(visitors.count());
         self.people.set(count.unwrap_or(i64::MAX));
     }

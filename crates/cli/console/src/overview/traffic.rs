@@ -58,9 +58,9 @@ pub(super) struct QueueCounts {
 pub(super) struct Counts {
     /// `None`: no journal has answered.
     pub(super) axis: Option<Axis>,
-    /// By Ingestor.
+    /// The keys are names of Ingestors.
     pub(super) requests: BTreeMap<String, Series>,
-    /// By Ingestor, and then by Destination.
+    /// The outer keys are names of Ingestors, and the inner ones of their Destinations.
     pub(super) queues: BTreeMap<String, BTreeMap<String, QueueCounts>>,
     pub(super) has_silent: bool,
     /// True if only the journals of the gateway that serves the page were asked.

@@ -110,28 +110,17 @@ impl Statuses {
             && self
                 .updating
                 .contains(&(problem.kind.clone(), problem.name.clone()));
-        let ObjectProblem {
-            level,
-            kind,
-            name,
-            summary,
-            reason,
-            message,
-        } = problem;
         if is_outdated {
+            let title = format!("{} {} is updating", problem.kind, problem.name);
+            let (reason, message) = (problem.reason, problem.message);
             let message =
                 format!("its status is older than its spec, and said {reason}: {message}");
-            return Problem::new(
-                Level::Updating,
-                format!("{kind} {name} is updating"),
-                message,
-            )
-            .linked(link);
+            return Problem::new(Level::Updating, title, message).linked(link);
         }
-        let title = format!("{kind} {name} {summary}");
+        let title = objects::title(&problem);
         Problem {
-            reason: Some(reason),
-            ..Problem::new(level_of(level), title, message).linked(link)
+            reason: Some(problem.reason),
+            ..Problem::new(level_of(problem.level), title, problem.message).linked(link)
         }
     }
 

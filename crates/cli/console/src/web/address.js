@@ -3,7 +3,7 @@
 
 /**
  * @typedef {Record<string, string | undefined>} Parameters
- * @typedef {{ view: string, namespace: string, name: string, parameters: Parameters }} Place
+ * @typedef {{ view: string, namespace: string, name: string, parameters: Parameters }} ViewAddress
  * `view` is `problems`, `fleet`, `overview`, or the word after the namespace. It is empty if the path names no view.
  * `name` is that of the open object, which in the overview is a Destination. What the address lacks is empty.
  */
@@ -19,7 +19,7 @@ const decoded = part => {
   }
 };
 
-/** @returns {Place} */
+/** @returns {ViewAddress} */
 export const place = () => {
   const parameters = Object.fromEntries(new URLSearchParams(location.hash.slice(1)));
   const [first = '', namespace = '', word = '', ...rest] = location.pathname.slice(1).split('/').map(decoded);
@@ -47,7 +47,7 @@ const pathOf = (view, namespace, name) => {
 /**
  * Returns the link to a view, by default of the namespace on the screen. Empty parameters are left out.
  * @param {string} view
- * @param {Partial<Omit<Place, 'view'>>} wanted
+ * @param {Partial<Omit<ViewAddress, 'view'>>} wanted
  */
 export const link = (view, { namespace = place().namespace, name = '', parameters = {} } = {}) => {
   const fragment = new URLSearchParams();

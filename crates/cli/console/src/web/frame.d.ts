@@ -1,6 +1,6 @@
 // The types that all views share.
 
-import type { Place } from './address.js';
+import type { ViewAddress } from './address.js';
 
 /** A source whose part of an answer is lacking. */
 export interface Missing {
@@ -37,7 +37,6 @@ export interface Me {
   cluster: string | null;
   namespaces: string[];
   program: string;
-  commandPrefix: string;
   kubectlPrefix: string;
   /** This and the next two come with `?namespace=`. */
   level?: 'events' | 'payloads' | 'resend' | null;
@@ -47,7 +46,7 @@ export interface Me {
 }
 
 /** What the frame gives to each view. */
-export interface ViewProps extends Place {
+export interface ViewProps extends ViewAddress {
   me: Me;
 }
 

@@ -105,7 +105,7 @@ fn start() -> (Arc<Mutex<Cluster>>, Follower) {
             Ok::<_, io::Error>(Response::builder().status(status).body(body).unwrap())
         }
     });
-    let way = Way::TeamsPorts {
+    let access = GatewayAccess::TeamsPorts {
         api: kube::Client::new(server, "default"),
         fleet: FleetNames {
             namespace: "zen-system".into(),
@@ -113,7 +113,7 @@ fn start() -> (Arc<Mutex<Cluster>>, Follower) {
             owned: false,
         },
     };
-    let follower = Follower::new(way, Arc::new(PausedClock), Tasks::new());
+    let follower = Follower::new(access, Arc::new(PausedClock), Tasks::new());
     (cluster, follower)
 }
 

@@ -17,7 +17,7 @@ const MAX_TRIES: usize = 4;
 
 /// Identifies what a person has seen of a remediation. A decision holds for that alone.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seen {
+pub struct ShownVersion {
     uid: String,
     /// `status.plan`.
     digest: String,
@@ -56,7 +56,7 @@ impl From<ApiFailure> for NotRecorded {
     }
 }
 
-impl Seen {
+impl ShownVersion {
     /// Identifies the remediation as it is now.
     #[must_use]
     pub fn of(remediation: &ZenAgentRemediation) -> Self {
@@ -99,7 +99,7 @@ pub fn pending_decision(remediation: &ZenAgentRemediation) -> Option<&Approval> 
 pub async fn record(
     client: &Client,
     (namespace, name): (&str, &str),
-    seen: &Seen,
+    seen: &ShownVersion,
     decision: Decision,
 ) -> Result<Option<i64>, NotRecorded> {
     let approval = Approval {

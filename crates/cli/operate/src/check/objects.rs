@@ -39,16 +39,13 @@ pub fn remarks(detailed: &DetailedReport, closed: &[String]) -> Vec<Remark> {
     let mut remarks = Vec::new();
     let mut add = |level, about, text| remarks.push(Remark { level, about, text });
     for problem in report.problems.iter().filter(|it| !is_told_elsewhere(it)) {
-        let ObjectProblem {
-            level,
-            kind,
-            name,
-            summary,
-            reason,
-            message,
-        } = problem;
-        let text = format!("{kind} {name} {summary}: {reason}: {message}");
-        add(*level, About::Object(problem.clone()), text);
+        let text = format!(
+            "{}: {}: {}",
+            title(problem),
+            problem.reason,
+            problem.message
+        );
+        add(problem.level, About::Object(problem.clone()), text);
     }
     let advice =
         "kubectl get ingestors,destinations,remediationrules -A -o wide shows their reasons";
@@ -73,6 +70,11 @@ pub fn remarks(detailed: &DetailedReport, closed: &[String]) -> Vec<Remark> {
         add(level, About::Unchecked(kind.clone()), text);
     }
     remarks
+}
+
+/// Returns a sentence such as `Ingestor shop/stripe isn't ready`.
+pub fn title(problem: &ObjectProblem) -> String {
+    format!("{} {} {}", problem.kind, problem.name, problem.summary)
 }
 
 /// Returns a remark for each suspended Destination.
