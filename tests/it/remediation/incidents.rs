@@ -94,12 +94,38 @@ async fn until_count(team: &Team, field: &str, count: usize) {
     .await;
 }
 
+/// Waits until `select` finds something in the list of all remediations. A core takes them in turn, so a new one may
+/// wait for hundreds of requests. The time limit therefore begins anew with each change of a phase.
+async fn found_while_phases_change<T>(
+    team: &Team,
+    what: &str,
+    select: impl Fn(Vec<Value>) -> Option<T>,
+) -> T {
+    let phases = |all: &[Value]| Vec::from_iter(all.iter().map(|it| it["status"]["phase"].clone()));
+    let mut last_phases = None;
+    loop {
+        let all = found(what, async || {
+            // A long list is expensive, so it is read less often than other conditions.
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            let all = remediations(team).await;
+            (Some(phases(&all)) != last_phases).then_some(all)
+        })
+        .await;
+        last_phases = Some(phases(&all));
+        if let Some(selected) = select(all) {
+            return selected;
+        }
+    }
+}
+
+async fn until_remediations(team: &Team, count: usize) {
+    let are_enough = |all: Vec<Value>| (all.len() >= count).then_some(());
+    found_while_phases_change(team, "the rule makes remediations", are_enough).await;
+}
+
 /// Waits for proposals that nobody has decided on, denies them, and returns their names.
 async fn deny_proposals(team: &Team, max_open: usize) -> Vec<String> {
-    let proposals = found("a proposal waits", async || {
-        // A long list is expensive, so it is read less often than other conditions.
-        tokio::time::sleep(Duration::from_millis(500)).await;
-        let mut all = remediations(team).await;
+    let proposals = found_while_phases_change(team, "a proposal waits", |mut all| {
         all.retain(|it| it["status"]["phase"] != "Denied");
         assert!(all.len() <= max_open, "{} are open", all.len());
         all.retain(|it| it["status"]["phase"] == "Proposed" && it["spec"]["approval"].is_null());
@@ -128,6 +154,7 @@ async fn each_attacked_pod_gets_one_proposal(world: &World) {
     for number in 0..pod_count {
         attack(&team, &source, &format!("web-{number}")).await;
     }
+    until_remediations(&team, max_open).await;
     let message = team.until_rule_reason("paint", "LimitReached").await;
     assert_contains(&message, "raise maxOpen");
     drop(core);
@@ -136,6 +163,7 @@ async fn each_attacked_pod_gets_one_proposal(world: &World) {
     while denied < pod_count - max_open {
         denied += deny_proposals(&team, max_open).await.len();
     }
+    until_remediations(&team, pod_count).await;
     until_count(&team, "made", pod_count).await;
     let all = remediations(&team).await;
     let pods: BTreeSet<_> = all
