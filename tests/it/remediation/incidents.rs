@@ -31,8 +31,8 @@ const RULE: &str = "zen.watcher.io/v1/remediationrules/paint";
 async fn rules_outlast_incidents() {
     let world = World::new().await;
     tokio::join!(
-        Box::pin(each_attacked_pod_gets_one_proposal(&world)),
-        Box::pin(vanished_pods_take_no_place(&world)),
+        Box::pin(each_attacked_pod_gets_one_proposal(&world, 25, 10)),
+        Box::pin(vanished_pods_take_no_place(&world, 100)),
         Box::pin(an_automatic_rule_gives_up_what_waited_or_floods(&world)),
         Box::pin(a_proposal_ends_with_its_alert(&world)),
         Box::pin(a_proposal_follows_its_target_while_an_alert_fires(&world)),
@@ -43,6 +43,16 @@ async fn rules_outlast_incidents() {
         Box::pin(a_listed_renewal_triggers_nothing(&world)),
         Box::pin(a_denial_needs_no_announcement(&world)),
         Box::pin(no_watch_starts_while_remediation_is_off(&world)),
+    );
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver, and takes minutes: make test-long"]
+async fn rules_outlast_large_incidents() {
+    let world = World::new().await;
+    tokio::join!(
+        Box::pin(each_attacked_pod_gets_one_proposal(&world, 250, 100)),
+        Box::pin(vanished_pods_take_no_place(&world, 1_000)),
     );
 }
 
@@ -148,8 +158,7 @@ async fn next_second() {
     tokio::time::sleep(Duration::from_millis(1_100)).await;
 }
 
-async fn each_attacked_pod_gets_one_proposal(world: &World) {
-    let (pod_count, max_open) = (250, 100);
+async fn each_attacked_pod_gets_one_proposal(world: &World, pod_count: usize, max_open: usize) {
     let (team, core, source) = start(world, "attacked", &quarantine(max_open)).await;
     for number in 0..pod_count {
         attack(&team, &source, &format!("web-{number}")).await;
@@ -176,7 +185,7 @@ async fn each_attacked_pod_gets_one_proposal(world: &World) {
     assert_eq!(denial["spec"]["details"]["cause"], "door_blue");
 }
 
-async fn vanished_pods_take_no_place(world: &World) {
+async fn vanished_pods_take_no_place(world: &World, pod_count: u64) {
     let (team, core, source) = start(world, "vanished", &quarantine(1)).await;
     drop(core);
     let mut late = observation(&source, "recreated");
@@ -185,13 +194,15 @@ async fn vanished_pods_take_no_place(world: &World) {
     team.create(&late).await;
     create_pod(&team, "recreated").await;
     let _next = world.core(&team);
-    let pods: Vec<_> = (1..1_000).map(|number| format!("gone-{number}")).collect();
+    let pods: Vec<_> = (1..pod_count)
+        .map(|number| format!("gone-{number}"))
+        .collect();
     for pods in pods.chunks(10) {
         join_all(pods.iter().map(|pod| alert(&team, &source, pod))).await;
     }
     attack(&team, &source, "web").await;
     // Each step has its own time limit, so that a busy machine only has to make progress.
-    for count in (100..=1_000).step_by(100) {
+    for count in (100..=pod_count).step_by(100) {
         let has_reached =
             async || team.rule_status("paint").await["failed"].as_u64() >= Some(count);
         eventually("vanished Pods are counted", has_reached).await;

@@ -169,18 +169,23 @@ async fn survives(world: &World, name: &str, action: &Value, death: Death) -> bo
     requests.dead.is_cancelled()
 }
 
+async fn die_at_every_call_of(world: &World, word: &str, action: Value) {
+    let case = async |name: String, death| survives(world, &name, &action, death).await;
+    let rounds = die_at_every_call(word, case).await;
+    assert!(rounds.iter().all(|n| *n > 1), "{word}: too few calls");
+}
+
 #[tokio::test]
 #[ignore = "needs kube-apiserver: make test-ignored"]
-async fn death_at_any_call_changes_once() {
+async fn death_at_any_call_restarts_once() {
     let world = World::new().await;
-    let actions = [
-        ("patch", json!({ "patch": "data: { door: green }" })),
-        ("restart", json!({ "restart": {} })),
-        ("delete", json!({ "delete": {} })),
-    ];
-    for (word, action) in &actions {
-        let case = async |name: String, death| survives(&world, &name, action, death).await;
-        let rounds = die_at_every_call(word, case).await;
-        assert!(rounds.iter().all(|n| *n > 1), "{word}: too few calls");
-    }
+    die_at_every_call_of(&world, "restart", json!({ "restart": {} })).await;
+}
+
+#[tokio::test]
+#[ignore = "needs kube-apiserver, and takes minutes: make test-long"]
+async fn death_at_any_call_patches_or_deletes_once() {
+    let world = World::new().await;
+    die_at_every_call_of(&world, "patch", json!({ "patch": "data: { door: green }" })).await;
+    die_at_every_call_of(&world, "delete", json!({ "delete": {} })).await;
 }

@@ -19,7 +19,7 @@ use ops::ready::Readiness;
 use prometheus::Registry;
 use serde_json::{Value, json};
 
-use crate::common::{self, PATIENCE, eventually, found};
+use crate::common::{self, eventually, found};
 
 /// Manifests of this project's roles and policies for remediations, as an installation without Helm applies them.
 const FILES: [&str; 3] = [
@@ -346,17 +346,15 @@ impl Team {
         matches: impl Fn(&Value) -> bool,
     ) -> Value {
         let mut last = Value::Null;
-        let waiting = async {
-            loop {
-                last = self.get(&format!("{REMEDIATIONS}/{name}")).await["status"].take();
-                if matches(&last) {
-                    return;
-                }
-                tokio::time::sleep(Duration::from_millis(20)).await;
+        found(&format!("{name} is {what}"), async || {
+            let status = self.get(&format!("{REMEDIATIONS}/{name}")).await["status"].take();
+            if status != last {
+                // Only a failing test shows its output.
+                println!("{}/{name}: {status}", self.name);
+                last = status.clone();
             }
-        };
-        let waited = tokio::time::timeout(PATIENCE, waiting).await;
-        assert!(waited.is_ok(), "{name} never is {what}: {last:#}");
-        last
+            Some(status).filter(&matches)
+        })
+        .await
     }
 }

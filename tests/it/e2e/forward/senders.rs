@@ -150,7 +150,7 @@ async fn every_sender_becomes_ready_and_is_forwarded() {
 }
 
 #[tokio::test]
-#[ignore = "needs receivers: make test-ignored"]
+#[ignore = "needs receivers: make test-long"]
 async fn the_library_of_each_sender_accepts_its_forwarded_sample() {
     let (shop, service) = (Shop::start(1).await, accepting_recorder());
     let calls: BTreeMap<String, String> =

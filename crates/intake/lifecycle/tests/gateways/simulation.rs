@@ -220,6 +220,7 @@ fn the_rules_hold_for_each_team_of_a_shared_webhook() {
 }
 
 #[test]
+#[ignore = "simulates many minutes: make test-long"]
 fn a_seed_repeats_its_history() {
     let episodes = [Episode::Freeze, Episode::StaleCatalog];
     let histories = Histories::of(|seed, _| simulate(seed, &episodes, &Step::ALL, &[]));

@@ -35,6 +35,7 @@ pub(super) async fn kept_events(fleet: &Fleet) -> usize {
 }
 
 #[test]
+#[ignore = "simulates many minutes: make test-long"]
 fn a_long_adoption_costs_neither_history_an_event() {
     let mut config = Config::default();
     config.journal.history_bytes = Bytes(HISTORY_BYTES);

@@ -94,6 +94,7 @@ fn marks_and_the_history_share_the_commits_of_events() {
 }
 
 #[test]
+#[ignore = "simulates many minutes: make test-long"]
 fn checkpoints_upload_neither_delivered_events_nor_a_history_again() {
     // The ring leaves a body of this size where it arrives.
     const BODY: usize = 1_100_000;

@@ -59,6 +59,7 @@ pub(super) async fn require_gone(
 }
 
 #[test]
+#[ignore = "simulates many minutes: make test-long"]
 fn an_erasure_removes_compressed_bodies_that_the_search_has_found_in_a_checkpoint() {
     const EVENTS: usize = 12;
     with_fleet_of(Config::default(), async |fleet| {

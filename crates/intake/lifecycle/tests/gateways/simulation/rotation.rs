@@ -55,6 +55,7 @@ async fn lose_while_it_uploads(fleet: &Fleet, index: usize) {
 }
 
 #[test]
+#[ignore = "simulates many minutes: make test-long"]
 fn two_erasures_a_search_and_a_takeover_meet_a_rotation() {
     with_fleet_of(Config::default(), async |fleet| {
         for oldest_customer in [2, 0] {
