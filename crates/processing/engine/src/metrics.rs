@@ -141,15 +141,19 @@ impl Metrics {
                 END_TO_END,
             )?,
         };
-        // The series exist from the start, so that a rate can be taken from the first event on.
-        metrics.ended(ItemCounts::default());
+        metrics.start_series();
+        Ok(metrics)
+    }
+
+    /// The series exist from the start, so that a rate can be taken from the first event on.
+    fn start_series(&self) {
+        self.ended(ItemCounts::default());
         for reason in HoldReason::ALL {
-            metrics.holds.with_label_values(&[reason.as_str()]);
+            self.holds.with_label_values(&[reason.as_str()]);
         }
         for verb in Verb::ALL {
-            metrics.api_calls.with_label_values(&[verb.as_str(), "ok"]);
+            self.api_calls.with_label_values(&[verb.as_str(), "ok"]);
         }
-        Ok(metrics)
     }
 
     /// Adds a finished event's items to the counters, by outcome. An event has several items if it was split.
