@@ -39,7 +39,7 @@ use admin::history::parse_run_name;
 use command::Failure;
 use locate::namespace::Namespace;
 use operate::verbs::{
-    change::{Change, Progress, Request, Summary, Verb, random_run_name},
+    change::{DeliveryChange, Progress, Request, Summary, Verb, random_run_name},
     filter::{Filter, FilterJson},
     find::Finder,
 };
@@ -180,12 +180,12 @@ pub(crate) async fn make_plan(
     caller: &Caller,
     namespace: Namespace,
     mut request: Request,
-) -> Result<(Change, Finder, Room), ApiError> {
+) -> Result<(DeliveryChange, Finder, Room), ApiError> {
     let room = Room::take(&caller.state::<OwnPlans>(), &caller.shared::<AllPlans>()).await?;
     request.max_bytes = Some(MAX_PLAN_BYTES);
     let journals = caller.journals(&namespace.name).await?;
     let mut finder = Finder::open(namespace, journals, &request.filter).await?;
-    let change = Box::pin(Change::plan(request, &mut finder)).await?;
+    let change = Box::pin(DeliveryChange::plan(request, &mut finder)).await?;
     Ok((change, finder, room))
 }
 

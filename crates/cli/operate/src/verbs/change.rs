@@ -37,7 +37,7 @@ use crate::{events::one_line, terminal::count_events};
 use admin::{history::Outcome, wire::LetterName};
 use command::Failure;
 
-/// How far [`Change::apply`] has come.
+/// How far [`DeliveryChange::apply`] has come.
 #[derive(Debug)]
 pub struct Progress {
     /// Number of deliveries that are changed.
@@ -53,7 +53,7 @@ pub type Watcher<'a> = &'a mut (dyn FnMut(Progress) -> Result<(), Failure> + Sen
 
 /// The deliveries that a request changes, and what has become of them.
 #[derive(Debug)]
-pub struct Change {
+pub struct DeliveryChange {
     request: Request,
     plan: Plan,
     /// True if a complete search by a filter has found nothing to change.
@@ -72,7 +72,7 @@ pub struct Change {
     is_uncertain: bool,
 }
 
-impl Change {
+impl DeliveryChange {
     /// Finds the deliveries, and changes nothing. `finder` is made from the request's filter, and gets the notes.
     pub async fn plan(request: Request, finder: &mut Finder) -> Result<Self, Failure> {
         let mut change = Self::new(request);

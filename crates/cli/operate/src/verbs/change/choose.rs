@@ -1,6 +1,6 @@
 //! Searches for the deliveries of a request, by ids or by a filter, and adds them to the plan.
 
-use super::{Change, Verb, copies};
+use super::{DeliveryChange, Verb, copies};
 use crate::verbs::{
     Note,
     find::{Finder, Query},
@@ -34,7 +34,7 @@ impl Budget {
     }
 }
 
-impl Change {
+impl DeliveryChange {
     pub(super) async fn choose(&mut self, finder: &mut Finder) -> Result<(), Failure> {
         if let Some(team) = &self.request.subscriber {
             self.plan.subscribed = Some(copies::destinations_of(team, finder).await?);

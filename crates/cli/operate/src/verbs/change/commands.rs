@@ -3,7 +3,8 @@
 use serde_json::json;
 
 use super::{
-    CancelArgs, Change, Progress, Request, ResendArgs, RetryArgs, Verb, args::Args, random_run_name,
+    CancelArgs, DeliveryChange, Progress, Request, ResendArgs, RetryArgs, Verb, args::Args,
+    random_run_name,
 };
 use crate::{
     history::resend::ProgressLine,
@@ -106,7 +107,7 @@ async fn run(
     let levels = Levels::exactly(Level::Resend);
     let mut finder =
         Finder::connect(&args.cluster, &request.filter, levels, environment, streams).await?;
-    let mut change = Change::new(request);
+    let mut change = DeliveryChange::new(request);
     let chosen = change.choose(&mut finder).await;
     finder.print_notes(streams)?;
     chosen?;
@@ -140,7 +141,7 @@ async fn run(
 }
 
 fn is_confirmed(
-    change: &Change,
+    change: &DeliveryChange,
     finder: &Finder,
     args: &Args,
     streams: &mut Streams<'_>,
@@ -179,7 +180,7 @@ fn is_confirmed(
 }
 
 async fn apply(
-    change: &mut Change,
+    change: &mut DeliveryChange,
     finder: &mut Finder,
     streams: &mut Streams<'_>,
 ) -> Result<(), Failure> {
@@ -194,7 +195,7 @@ async fn apply(
 }
 
 fn print_result(
-    change: &Change,
+    change: &DeliveryChange,
     finder: &Finder,
     args: &Args,
     streams: &mut Streams<'_>,

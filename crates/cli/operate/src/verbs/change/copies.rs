@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use kube::Api;
 
-use super::{Change, Progress, Verb, Watcher};
+use super::{DeliveryChange, Progress, Verb, Watcher};
 use crate::{
     history::resend::Run,
     process::{Client, Error},
@@ -79,7 +79,7 @@ pub(super) async fn destinations_of(
     Ok(names)
 }
 
-impl Change {
+impl DeliveryChange {
     fn request_for(&self, ingestor: &str, batch: &Batch) -> ResendRequest {
         let mut request = ResendRequest {
             to: self.receiver_of(batch).to_owned(),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Change, Progress, Watcher, note_of};
+use super::{DeliveryChange, Progress, Watcher, note_of};
 use crate::{
     process::Client,
     verbs::{
@@ -13,7 +13,7 @@ use crate::{
 use admin::undelivered::{ChangeRequest, ChangeResult, MAX_IDS};
 use command::Failure;
 
-impl Change {
+impl DeliveryChange {
     /// Counts a changed delivery, unless its event's other copy has been counted.
     pub(super) fn count_done(&mut self, batch: &Batch, id: &str) {
         self.done.insert(id.to_owned());

@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::{Change, Verb};
+use super::{DeliveryChange, Verb};
 use crate::{
     events::one_line,
     terminal::count_events,
@@ -56,7 +56,7 @@ pub struct Tally {
     pub is_uncertain: bool,
 }
 
-impl Change {
+impl DeliveryChange {
     /// Describes the plan, before it is applied.
     #[must_use]
     pub fn summary(&self, finder: &Finder) -> Summary {

@@ -2,7 +2,7 @@
 
 use std::{collections::HashSet, time::Duration};
 
-use super::Change;
+use super::DeliveryChange;
 use crate::verbs::{
     find::{Finder, Query, UNDELIVERED},
     plan::{LeftOut, identity_of},
@@ -10,7 +10,7 @@ use crate::verbs::{
 use admin::history::{KeptRequest, Outcome};
 use command::Failure;
 
-impl Change {
+impl DeliveryChange {
     pub(super) async fn leave_out_what_target_has(
         &mut self,
         finder: &mut Finder,

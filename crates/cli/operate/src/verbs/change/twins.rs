@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Change, Verb};
+use super::{DeliveryChange, Verb};
 use crate::{
     events::one_line,
     verbs::{
@@ -18,7 +18,7 @@ use admin::{
 };
 use command::Failure;
 
-impl Change {
+impl DeliveryChange {
     /// The user's filter can miss a twin: it may be in another state, and the copy of a repeat has a later time.
     pub(super) async fn find_twins(&mut self, finder: &mut Finder) -> Result<(), Failure> {
         let (plan, verb) = (&mut self.plan, self.request.verb);
