@@ -193,7 +193,7 @@ async fn vanished_pods_take_no_place(world: &World, pod_count: u64) {
     late["metadata"]["annotations"]["zen.io/received-at"] = "2026-01-01T00:00:00Z".into();
     team.create(&late).await;
     create_pod(&team, "recreated").await;
-    let _next = world.core(&team);
+    let next = world.core(&team);
     let pods: Vec<_> = (1..pod_count)
         .map(|number| format!("gone-{number}"))
         .collect();
@@ -201,12 +201,15 @@ async fn vanished_pods_take_no_place(world: &World, pod_count: u64) {
         join_all(pods.iter().map(|pod| alert(&team, &source, pod))).await;
     }
     attack(&team, &source, "web").await;
-    // Each step has its own time limit, so that a busy machine only has to make progress.
-    for count in (100..=pod_count).step_by(100) {
-        let has_reached =
-            async || team.rule_status("paint").await["failed"].as_u64() >= Some(count);
-        eventually("vanished Pods are counted", has_reached).await;
+    // Each step has its own time limit, so that a busy machine only has to make progress. The status counts whole batches.
+    let labels = format!(r#"namespace="{}",outcome="failed",rule="paint""#, team.name);
+    let failed = format!("rule_observations_total{{{labels}}}");
+    for count in (5..=pod_count).step_by(5) {
+        next.until_metric_reaches(&failed, count).await;
     }
+    let has_counted =
+        async || team.rule_status("paint").await["failed"].as_u64() >= Some(pod_count);
+    eventually("vanished Pods are counted", has_counted).await;
     let proposal = team.until_observation("remediation_proposed").await;
     assert_eq!(proposal["spec"]["resource"]["name"], "web");
     assert_eq!(remediations(&team).await.len(), 1);
@@ -396,7 +399,8 @@ async fn an_unreadable_target_shows_before_and_after_a_change(world: &World) {
     assert_contains(grant, "a revert would go unnoticed");
     let grant = serde_saphyr::from_multiple::<Value>(grant).unwrap();
     assert_eq!(grant[0]["rules"][0]["resources"], json!(["configmaps"]));
-    core.until_metric("remediations_revert_unknown 1").await;
+    core.until_metric_reaches("remediations_revert_unknown", 1)
+        .await;
     team.create(&ingestor(&team)).await;
     let kubeconfig = world.cluster.kubeconfig(&User::admin());
     let (namespace, kubeconfig) = (&team.name, kubeconfig.display());

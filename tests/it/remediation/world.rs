@@ -52,10 +52,14 @@ pub(super) struct Core {
 }
 
 impl Core {
-    /// Waits until its metrics have this line.
-    pub(super) async fn until_metric(&self, line: &str) {
-        let text = || String::from_utf8(ops::metrics::text(&self.registry).unwrap()).unwrap();
-        eventually(line, async || text().lines().any(|it| it == line)).await;
+    pub(super) async fn until_metric_reaches(&self, series: &str, least: u64) {
+        let value = || {
+            let text = String::from_utf8(ops::metrics::text(&self.registry).unwrap()).unwrap();
+            let value = text.lines().find_map(|it| it.strip_prefix(series))?;
+            value.trim().parse::<u64>().ok()
+        };
+        let what = format!("{series} reaches {least}");
+        eventually(&what, async || value() >= Some(least)).await;
     }
 }
 
