@@ -328,6 +328,7 @@ impl Month {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "simulates a month: make test-long"]
 async fn findings_and_changes_follow_the_present_for_a_month() {
     let mut month = Month::new(139).await;
     for day in 0..30 {

@@ -316,7 +316,7 @@ async fn survives(world: &World, name: &str, death: Death) -> bool {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-ignored"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn death_at_any_call_doubles_no_job() {
     let world = World::new().await;
     let case = async |name: String, death| survives(&world, &name, death).await;

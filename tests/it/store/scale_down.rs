@@ -61,7 +61,7 @@ async fn all_events_arrive_in_order_after_one_gateway_has_left() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs SeaweedFS: make test-ignored"]
+#[ignore = "needs SeaweedFS: make test-long"]
 async fn all_events_arrive_in_order_after_two_gateways_have_left() {
     scale_down_after_an_outage("two-leave", 1).await;
 }
