@@ -1,5 +1,6 @@
 //! Tests the web UI's server by its routes. `page.rs` tests its scripts in a browser.
 
+mod batches;
 mod changes;
 mod events;
 mod findings;

@@ -1,6 +1,7 @@
 //! Tests that requests are kept, found and sent again, with the commands that users run.
 
 mod deliveries;
+mod entries;
 mod gateways;
 mod resend;
 mod staging;
