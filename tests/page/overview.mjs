@@ -54,7 +54,7 @@ const keepsTheFirstStepsUntilADelivery = async (page, shop) => {
   await writeFile(join(shop.data, 'secret.txt'), 'forgotten');
   await paste(page, shop, 'Send a test event');
   await page.locator('.start').waitFor({ state: 'detached' });
-  const requests = page.getByRole('img', { name: /^Requests: 1 accepted/ });
+  const requests = page.getByRole('img', { name: /^Incoming events: 1 accepted/ });
   await requests.getByText('No data').waitFor();
   await page.getByRole('img', { name: /^Delivery attempts: 1 sent/ }).waitFor();
 };

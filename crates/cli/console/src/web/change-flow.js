@@ -54,14 +54,17 @@ const remarks = ({ missing, notes }) => [
   notes.map(text => h(Prose, { class: 'soft', text: sentence(text) })),
 ];
 
-/** @param {Planned} plan */
-const targets = plan =>
+/**
+ * @param {Planned} plan
+ * @param {Wish} wish With `to`, the states are those at another Destination, and would mislead.
+ */
+const targets = (plan, { to }) =>
   h(
     'ul',
     { class: 'change-targets' },
     plan.destinations.map(({ name, states }) => {
       const counts = Object.entries(states).map(([state, events]) => `${number(events)} ${state}`);
-      return h('li', null, h('b', null, name), `: ${counts.join(', ')}`);
+      return h('li', null, h('b', null, name), `: ${to ? count(plan.count, 'event') : counts.join(', ')}`);
     }),
   );
 
@@ -140,7 +143,12 @@ class Flow {
     const label = `${name} ${count(plan.count, this.#words.noun)}`;
     const action = h(Button, { key: plan.run, class: style, onClick: () => this.#apply(plan) }, label);
     const title = `${name} ${this.#subject(plan.count)}?`;
-    this.#show({ title, dismiss: 'Back', action }, targets(plan), h(Prose, { text: plan.consequence }), remarks(plan));
+    this.#show(
+      { title, dismiss: 'Back', action },
+      targets(plan, this.#wish),
+      h(Prose, { text: plan.consequence }),
+      remarks(plan),
+    );
   }
 
   /** @param {Planned} plan */

@@ -86,7 +86,12 @@ export const Traffic = props => {
       h(
         'div',
         { class: 'traffic-charts' },
-        h(Chart, { title: 'Requests', axis: charts.axis, series: charts.requests, words: ['Accepted', 'Refused'] }),
+        h(Chart, {
+          title: 'Incoming events',
+          axis: charts.axis,
+          series: charts.requests,
+          words: ['Accepted', 'Refused'],
+        }),
         h(Chart, { title: 'Delivery attempts', axis: charts.axis, series: charts.attempts, words: ['Sent', 'Failed'] }),
       ),
     charts && props.choice,

@@ -73,7 +73,9 @@ impl AmbiguousId {
         };
         let advice = if found.values().all(is_entry) {
             let count = names.len();
-            format!("it is a batch of {count} entries. Choose all with --contains {id}")
+            format!(
+                "it is a batch of {count} entries. List them with `zen-fabric get events --contains {id}`"
+            )
         } else {
             "add --ingestor".to_owned()
         };

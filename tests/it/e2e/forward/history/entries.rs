@@ -63,7 +63,7 @@ async fn an_entry_is_found_resent_and_erased_without_its_siblings() {
     assert_eq!(shop.events_of("--type bounce").await.len(), 1);
     for verb in ["describe event", "resend", "erase -y"] {
         let refused = shop.zen(&format!("{verb} {request} -n shop")).await;
-        refused.fails(1, "a batch of 12 entries. Choose all with --contains");
+        refused.fails(1, "it is a batch of 12 entries");
         refused.complains(1, "and 2 more");
     }
     let bob = shop.events_of("--contains bob7@").await;
@@ -73,7 +73,9 @@ async fn an_entry_is_found_resent_and_erased_without_its_siblings() {
     let resend = format!("resend {id} --destination mail -n shop");
     shop.zen(&resend).await.prints(0, "queued for mail");
     let body = r#"[{"email":"bob7@example.com","event":"open"}]"#;
-    assert_eq!(service.request(13).await.body(), body);
+    let is_resent = |it: &Request<Bytes>| it.headers().contains_key("zen-resend");
+    let copy = async || service.requests().into_iter().find(is_resent);
+    assert_eq!(found("the copy arrives", copy).await.body(), body);
 
     // A customer's number can be part of another entry's digest.
     let digits = &id[id.len() - 8..];
