@@ -69,7 +69,7 @@ impl<'a> Access<'a> {
             Kind::Index(pair) | Kind::OptIndex(pair) => {
                 let [operand, key] = &**pair;
                 let is_first = matches!(key.kind, Kind::Const(Value::Int(0)));
-                let name = constant_text(key).or(is_first.then_some(FIRST_ENTRY))?;
+                let name = constant_text(key).or_else(|| is_first.then_some(FIRST_ENTRY))?;
                 (operand, name)
             }
             _ => return None,
