@@ -365,3 +365,54 @@ async fn equal_heartbeats_are_warned_of() {
     let output = zen_fabric(&format!("validate {ingestor}")).await;
     output.prints(0, "a sender of equal heartbeats is reported as silent");
 }
+
+/// Returns an Ingestor that splits the list `events`, and makes an Observation of each entry.
+fn splitting_ingestor() -> String {
+    let split = json!({ "at": "/events", "ignore": ["attempt"] });
+    let event_type = json!({ "value": null, "expression": "body.events[0].type" });
+    let spec = json!({
+        "source": { "webhook": { "split": split, "idempotency": { "byContent": true } } },
+        "normalize": { "eventType": event_type },
+    });
+    ingestor_manifest("shop", "mail", spec).to_string()
+}
+
+#[tokio::test]
+async fn each_entry_of_a_batch_is_tried_once() {
+    let files = Files::new();
+    let ingestor = files.write("mail.json", splitting_ingestor());
+    let batches = r#"
+        {"events":[{"type":"sent","attempt":0},{"type":"opened","attempt":0},{}]}
+        {"events":[{"attempt":1,"type":"opened"},{"type":"bounced","attempt":0}]}"#;
+    let tried = try_out(&ingestor, &files.write("batches.json", batches)).await;
+    tried.prints(0, "finds duplicates in 1 and fails on 1 of 5 events");
+    tried.prints(0, "# entry 3 of 3, field/entry-");
+    let observations: Vec<Value> = serde_saphyr::from_multiple(&tried.out).unwrap();
+    let types = Vec::from_iter(observations.iter().map(|it| &it["spec"]["eventType"]));
+    assert_eq!(types, ["sent", "opened", "bounced"]);
+}
+
+#[tokio::test]
+async fn a_batch_that_was_stored_whole_is_split_by_the_tried_manifest() {
+    let files = Files::new();
+    let stored = json!({
+        "id": "log/1", "ingestor": "shop/mail", "gateway": "local", "eventId": "a", "bytes": 46,
+        "acceptedAt": "2026-01-01T00:00:00Z", "headers": [["content-type", "application/json"]], "query": "",
+        "body": r#"{"events":[{"type":"sent"},{"type":"opened"}]}"#,
+    });
+    let ingestor = files.write("mail.json", splitting_ingestor());
+    let tried = try_out(&ingestor, &files.write("events.jsonl", stored.to_string())).await;
+    assert_eq!(tried.ok().matches("kind: Observation").count(), 2);
+}
+
+#[tokio::test]
+async fn a_trial_refuses_too_many_entries_and_keeps_an_empty_list_whole() {
+    let files = Files::new();
+    let ingestor = files.write("mail.json", splitting_ingestor());
+    for (count, part) in [(10_001, "10000"), (0, "normalize.eventType")] {
+        let batch = json!({ "events": vec![0; count] }).to_string();
+        let tried = try_out(&ingestor, &files.write("batch.json", batch)).await;
+        tried.prints(0, "fails on 1 of 1 event\n");
+        tried.prints(0, part);
+    }
+}

@@ -303,3 +303,25 @@ async fn reads_client_certificate() {
     inputs.accepts(&capture, &flags).await;
     inputs.refuses(&capture, "", UNSIGNED).await;
 }
+
+#[tokio::test]
+async fn a_batch_is_judged_by_its_entries() {
+    let inputs = Inputs::new(&by_github(), KEY);
+    let manifest = fs::read_to_string(inputs.0.path("manifest")).unwrap();
+    let splitting = r#""webhook":{"split":{},"idempotency":{"byContent":true},"#;
+    let manifest = manifest.replace(r#""webhook":{"#, splitting);
+    inputs.0.write("manifest", manifest);
+    let capture = |body: &str| message(&github(KEY, body), "/hooks/team/in", body.as_bytes());
+    for (body, part) in [
+        ("[1,2,1]", "its 3 entries become 2 events"),
+        ("[1]", "the first is field/entry-"),
+        ("[]", "its id is github/d-1"),
+        ("{}", "the request stays one event"),
+    ] {
+        let report = inputs.accepts(capture(body), "").await;
+        assert_contains(&report.to_string(), part);
+    }
+    let too_many = capture(&json!(vec![0; 10_001]).to_string());
+    let why = inputs.refuses(too_many, "", "split: batch_too_large").await;
+    assert_contains(&why, "smaller batches");
+}

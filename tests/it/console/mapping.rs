@@ -125,3 +125,25 @@ async fn a_corrected_mapping_is_tried_and_its_dead_letters_are_retried() {
         console.until_any(path, Some(&body), complains).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_mapping_is_tried_on_each_entry_of_a_split_batch() {
+    let shop = Shop::start().await;
+    let client = shop.dev.client().await;
+    common::namespace(&client, "shop").await;
+    let webhook = json!({ "split": { "at": "/events" }, "idempotency": { "byContent": true } });
+    let spec = json!({
+        "source": { "webhook": webhook },
+        "normalize": severity("body.events[0].level"), "output": { "keepFor": "1h" },
+    });
+    Api::<Ingestor>::namespaced(client, "shop")
+        .create_from(ingestor_manifest("shop", "mail", spec))
+        .await;
+    let batch = json!({ "events": [{ "level": "low" }, {}, { "level": "high" }] });
+    shop.post("shop", "mail", "batch", batch).await;
+    let path = "/api/namespaces/shop/ingestors/mail/try";
+    let heading = "This mapping fails on 1 of 3 events. It is the mapping in force.";
+    shop.console
+        .until(path, Some(&json!({})), |it| it["heading"] == heading)
+        .await;
+}

@@ -7,13 +7,14 @@ use http::{HeaderName, header::CONTENT_TYPE};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
-use base::{IngestorUid, PackedHeaders, PayloadDigest};
+use base::{Event, IngestorUid, Millis, Origin, PackedHeaders, PayloadDigest, SpecDigest};
 use endpoint::{
     encoding,
     identity::{IdSources, identify},
     media,
     problem::{Kind, Problem},
     routes::Endpoint,
+    split::{self, Parts, Split},
 };
 use verify::{Accepted, Rejected, Rejection, Request, Verifier};
 
@@ -22,6 +23,13 @@ use verify::{Accepted, Rejected, Rejection, Request, Verifier};
 pub(crate) struct Step {
     pub(crate) name: &'static str,
     pub(crate) verdict: Result<String, Problem>,
+}
+
+/// What `split` makes of a request.
+pub(crate) enum SplitRequest {
+    Parts(Parts),
+    /// The text says why the request stays one event.
+    Whole(&'static str),
 }
 
 /// Runs the gateway's checks that depend on the request alone, in the gateway's order, and returns one `Step` (name and
@@ -70,8 +78,48 @@ pub(crate) fn judge(
         "body",
         parsed.map(|()| format!("{} bytes", body.len())),
     ));
+    let stored = stored_event(endpoint, request).ok();
+    let split = stored.and_then(|event| split(endpoint, &event).transpose());
+    let id = id.map(|id| id.map(|id| describe_entry_ids(split.as_ref()).unwrap_or(id)));
+    steps.extend(split.map(|split| step("split", split.map(|it| it.describe()))));
     steps.extend(id.map(|id| step("delivery", id)));
     steps
+}
+
+/// Splits a request as a gateway does. `None`: the endpoint has no `split`.
+pub(crate) fn split(endpoint: &Endpoint, request: &Event) -> Result<Option<SplitRequest>, Problem> {
+    Ok(split::split(endpoint, request)?.map(|split| match split {
+        Split::Batch(batch) => SplitRequest::Parts(batch.into_parts()),
+        Split::NoList => SplitRequest::Whole(
+            "the request stays one event, since it has no entries where split looks for them",
+        ),
+        Split::NoJson => SplitRequest::Whole(
+            "the request stays one event, since split needs strict JSON in UTF-8",
+        ),
+    }))
+}
+
+impl SplitRequest {
+    fn describe(&self) -> String {
+        let Parts { events, repeats } = match self {
+            Self::Parts(parts) => parts,
+            Self::Whole(why) => return (*why).to_owned(),
+        };
+        match (events.len() + repeats.len(), events.len()) {
+            (1, _) => "its entry becomes an event".to_owned(),
+            (entries, 1) => format!("its {entries} entries are equal, and become one event"),
+            (entries, events) => format!("its {entries} entries become {events} events"),
+        }
+    }
+}
+
+/// `None`: the request isn't split, so its own id counts.
+fn describe_entry_ids(split: Option<&Result<SplitRequest, Problem>>) -> Option<String> {
+    let Ok(SplitRequest::Parts(parts)) = split? else {
+        return None;
+    };
+    let first = &parts.events.first()?.event_id;
+    Some(format!("each entry has an id, and the first is {first}"))
 }
 
 /// Verifies a request with the entries of `auth`. After a bad signature, it tries `other_bodies` that the sender may
@@ -94,12 +142,9 @@ pub(crate) fn verify_any_body<'a>(
     verdict
 }
 
-/// Returns the headers and the decompressed body that are stored for an accepted request. Headers with credentials are
+/// Returns the event of an accepted request, before any `split`. Its body is decompressed, headers with credentials are
 /// left out, and a request without a media type gets the default one.
-pub(crate) fn stored_parts(
-    endpoint: &Endpoint,
-    request: &Request<'_>,
-) -> Result<(PackedHeaders, Vec<u8>), Problem> {
+pub(crate) fn stored_event(endpoint: &Endpoint, request: &Request<'_>) -> Result<Event, Problem> {
     let unpacked = unpack_body(endpoint, request)?;
     let default_type = media::assumed_type(request.headers);
     let of_packed_body = encoding::headers_of_packed_body(request.headers);
@@ -115,10 +160,33 @@ pub(crate) fn stored_parts(
     });
     let default_type = default_type.map(|media_type| ("content-type", media_type.into()));
     let headers: Vec<_> = stored.chain(default_type).collect();
-    Ok((
-        PackedHeaders::new(&headers),
-        unpacked.unwrap_or_else(|| request.body.to_vec()),
-    ))
+    let body = unpacked.unwrap_or_else(|| request.body.to_vec());
+    let query = request
+        .target
+        .split_once('?')
+        .map_or("", |(_, query)| query);
+    Ok(Event {
+        accepted_at: Millis(request.now.saturating_mul(1_000)),
+        query: query.into(),
+        ..trial_event(PackedHeaders::new(&headers), body)
+    })
+}
+
+/// Makes an event of a request that no gateway has accepted. Its ids, digests and time are placeholders.
+pub(crate) fn trial_event(headers: PackedHeaders, body: Vec<u8>) -> Event {
+    Event {
+        ingestor: IngestorUid("".into()),
+        spec: SpecDigest([0; 32]),
+        event_id: "".into(),
+        key: None,
+        payload: PayloadDigest([0; 32]),
+        accepted_at: Millis(0),
+        origin: Origin::Request,
+        traceparent: None,
+        headers,
+        query: "".into(),
+        body: body.into(),
+    }
 }
 
 fn step(name: &'static str, verdict: Result<String, Problem>) -> Step {

@@ -2,6 +2,7 @@
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 
+mod batches;
 mod constants;
 mod senders;
 pub mod sharing;
@@ -79,6 +80,8 @@ pub fn find(ingestor: &Ingestor, endpoint: Option<&Endpoint>) -> Vec<Finding> {
     if let Some(endpoint) = endpoint {
         findings.extend(senders::lint_endpoint(endpoint));
     }
+    let webhook = spec.source.webhook.iter();
+    findings.extend(webhook.flat_map(batches::lint_webhook));
     findings.dedup();
     findings
 }
@@ -173,14 +176,17 @@ struct LintContext<'a> {
     normalize: &'a Normalize,
     /// Source inside the cluster, if the Ingestor has one instead of an endpoint.
     cluster_source: Option<ClusterSource<'a>>,
+    is_body_a_list: bool,
 }
 
 impl<'a> LintContext<'a> {
     fn new(ingestor: &'a Ingestor, endpoint: Option<&'a Endpoint>) -> Self {
+        let webhook = ingestor.spec.source.webhook.as_ref();
         Self {
             endpoint,
             normalize: &ingestor.spec.normalize,
             cluster_source: ingestor.spec.source.in_cluster(),
+            is_body_a_list: webhook.is_some_and(batches::is_body_a_list),
         }
     }
 
@@ -198,7 +204,9 @@ impl<'a> LintContext<'a> {
                 fatal: must_succeed && lookup.needed,
             })
         };
-        lookups.filter_map(finding).collect()
+        let of_list = program.as_ref().filter(|_| self.is_body_a_list);
+        let of_list = of_list.and_then(|it| batches::lint_list_as_map(path, it));
+        lookups.filter_map(finding).chain(of_list).collect()
     }
 
     fn lint_dedup(&self, dedup: &Dedup) -> Vec<Finding> {
@@ -402,6 +410,42 @@ mod tests {
             matches!(&findings[..], [only] if is_expected(only)),
             "{findings:?}"
         );
+    }
+
+    #[test]
+    fn a_part_of_a_batch_is_not_taken_for_its_entry() {
+        let with_split = |split: Value, path: &str, value: Value| {
+            lint(&[
+                ("source.webhook.split", split),
+                ("source.webhook.idempotency", json!({ "byContent": true })),
+                (path, value),
+            ])
+        };
+        let when = |split: Value, text: &str| {
+            let entries = json!([{ "name": "a", "when": text }]);
+            with_split(split, "output.destinations", entries)
+        };
+        for text in ["body.event == 'a'", "body.?event.orValue('') == 'a'"] {
+            assert_only(when(json!({}), text), "event is a field of body[0]", MINOR);
+            assert_eq!(when(json!({ "at": "/events" }), text), []);
+        }
+        for text in [
+            "body[0].event == 'a'",
+            "body.exists(it, it.event == 'a')",
+            "(type(body) == list ? body[0].event : body.event) == 'a'",
+        ] {
+            assert_eq!(when(json!({}), text), [], "{text}");
+        }
+        let types = |places| with_split(json!({}), "source.webhook.eventTypeFrom", places);
+        assert_only(types(json!(["/event"])), "write /0/event", MINOR);
+        assert_eq!(types(json!(["/event", "/0/event"])), []);
+        assert_eq!(types(json!(["X-Topic"])), []);
+        let text = with_split(
+            json!({}),
+            "source.webhook.contentTypes",
+            json!(["text/xml"]),
+        );
+        assert_only(text, "only JSON is split", MINOR);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Reads the lines of `zen-fabric history list --payloads` as events. Does no I/O.
 
-use super::trial::trial_event;
+use crate::judge::trial_event;
 use admin::history::KeptRequest;
 use api::Ingestor;
 use base::Event;

@@ -1,5 +1,6 @@
 //! Dry-runs Ingestors, Destinations and remediation rules on requests, a history or objects. Does no I/O.
 
+mod batch;
 mod ingestor;
 mod reactions;
 mod request;
@@ -11,7 +12,6 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::Value;
 
-pub(super) use self::ingestor::trial_event;
 use self::{
     ingestor::IngestorRun, reactions::Reaction, request::Service, sample::Sample,
     sharing::SharedDestination,

@@ -7,12 +7,13 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::{
+    batch::{NewEvents, Splitter},
     request::{Service, ShownRequest},
     sample::Sample,
     sharing::SharedDestination,
     title,
 };
-use crate::judge::{self};
+use crate::judge::{self, trial_event};
 use crate::{
     comment::one_line,
     objects::kind,
@@ -25,10 +26,7 @@ use api::{
     decision::{Identity, QueueEntry},
     paths,
 };
-use base::{
-    Event, IngestorUid, LogId, Millis, Origin, PackedHeaders, PayloadDigest, Position, Record,
-    RecordId, SpecDigest,
-};
+use base::{Event, LogId, PackedHeaders, Position, Record, RecordId};
 use command::cluster::text_at;
 use decide::changes::{CHANGE_HEADER, CHANGES_HEADER, ChangeExpressions, Values};
 use decide::{
@@ -88,27 +86,25 @@ impl IngestorRun {
         let compiled = Compiled::new(DecisionSpec::of(ingestor, "")).ok()?;
         let queues = forward_queues(ingestor);
         let mut forwarded = vec![Forwarded::default(); queues.len()];
-        let total = events.len();
-        for (number, (heading, event)) in (1..).zip(events) {
+        let (mut splitter, mut total) = (Splitter::new(ingestor), 0);
+        let service = |name: &str| services.iter().find(|it| it.is_named(ingestor, name));
+        let sharing = |name: &str| shared.iter().find(|it| it.is_named(ingestor, name));
+        for (number, (heading, arrival)) in (1..).zip(events) {
             run.results.extend(heading.map(Outcome::Note));
-            let mut event = match event {
-                Ok(event) => event,
-                Err(why) => {
-                    run.events.total += 1;
-                    run.events.failed += 1;
-                    run.results.push(Outcome::Note(why));
-                    continue;
+            let new_events = arrival.and_then(|request| splitter.split(request));
+            for (heading, mut event) in run.admit(new_events) {
+                run.results.extend(heading.map(Outcome::Note));
+                total += 1;
+                // The names of Observations follow from it.
+                if event.event_id.is_empty() {
+                    event.event_id = format!("event-{number}").into();
                 }
-            };
-            // The names of Observations follow from it.
-            if event.event_id.is_empty() {
-                event.event_id = format!("event-{number}").into();
-            }
-            let service = |name: &str| services.iter().find(|it| it.is_named(ingestor, name));
-            let sharing = |name: &str| shared.iter().find(|it| it.is_named(ingestor, name));
-            run.forward(&queues, &event, &mut forwarded, service, sharing);
-            if compiled.spec().makes_observations() {
-                run.map(&compiled, event);
+                run.forward(&queues, &event, &mut forwarded, service, sharing);
+                if compiled.spec().makes_observations() {
+                    run.map(&compiled, event);
+                } else {
+                    run.events.total += 1;
+                }
             }
         }
         run.summary.splice(0..0, run.events.heading(document));
@@ -125,6 +121,25 @@ impl IngestorRun {
             }
         }
         Some(run)
+    }
+
+    /// Returns the events of a request, and notes a refusal or repeated entries.
+    fn admit(&mut self, new_events: Result<NewEvents, String>) -> Vec<(Option<String>, Event)> {
+        match new_events {
+            Ok(NewEvents { events, repeats }) => {
+                self.events.total += repeats.len();
+                self.events.duplicates += repeats.len();
+                let note = |id| Outcome::Note(format!("the entry {id} is dropped as a repeat"));
+                self.results.extend(repeats.iter().map(note));
+                events
+            }
+            Err(why) => {
+                self.events.total += 1;
+                self.events.failed += 1;
+                self.results.push(Outcome::Note(why));
+                Vec::new()
+            }
+        }
     }
 
     /// Returns the events of a sample that reach the Ingestor, each with an optional heading.
@@ -313,7 +328,7 @@ fn forward_queues(ingestor: &Ingestor) -> Vec<CompiledQueue> {
     entries.flat_map(compile).collect()
 }
 
-/// Counts the events that an Ingestor doesn't keep in full. Each item of a split event counts as an event.
+/// Counts the events that an Ingestor doesn't keep in full. Each item of an exploded event counts as an event.
 #[derive(Default, Serialize)]
 struct Losses {
     total: usize,
@@ -371,30 +386,18 @@ fn request_event(ingestor: &Ingestor, captured: &CapturedRequest) -> Option<Resu
             return None;
         }
     }
-    let now = captured.sent_at.unwrap_or_default();
     let request = Request {
         headers: &captured.headers,
         body: captured.body.as_deref().unwrap_or_default(),
-        now,
+        now: captured.sent_at.unwrap_or_default(),
         method: &Method::POST,
         target,
         certificates: &[],
     };
-    let query = target.split_once('?').map_or("", |(_, query)| query);
     let length = Some(request.body.len() as u64);
     let accepted = media::check_unless_heartbeat(&endpoint, request.headers, length);
-    let stored = accepted.and_then(|()| judge::stored_parts(&endpoint, &request));
-    Some(match stored {
-        Ok((headers, body)) => Ok(Event {
-            accepted_at: Millis(now.saturating_mul(1_000)),
-            query: query.into(),
-            ..trial_event(headers, body)
-        }),
-        Err(problem) => {
-            let (_reason, detail) = problem.explained();
-            Err(detail.to_owned())
-        }
-    })
+    let stored = accepted.and_then(|()| judge::stored_event(&endpoint, &request));
+    Some(stored.map_err(|problem| problem.explained().1.to_owned()))
 }
 
 /// Returns whether an Ingestor follows objects of this one's kind.
@@ -441,22 +444,5 @@ fn informer_event(ingestor: &Ingestor, object: &Value) -> Option<Arrival> {
             is_selected.then(|| Ok(trial_event(headers, object.to_string().into_bytes())))
         }
         Err(why) => Some(Err(format!("the selectors can't be tried here: {why}"))),
-    }
-}
-
-/// Makes an event of a request that no gateway has accepted. Its ids, digests and time are placeholders.
-pub(in crate::validate) fn trial_event(headers: PackedHeaders, body: Vec<u8>) -> Event {
-    Event {
-        ingestor: IngestorUid("".into()),
-        spec: SpecDigest([0; 32]),
-        event_id: "".into(),
-        key: None,
-        payload: PayloadDigest([0; 32]),
-        accepted_at: Millis(0),
-        origin: Origin::Request,
-        traceparent: None,
-        headers,
-        query: "".into(),
-        body: body.into(),
     }
 }
