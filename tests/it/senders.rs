@@ -315,3 +315,37 @@ async fn the_destination_can_have_the_name_of_the_service() {
     let (_, destination) = manifest.rsplit_once("---\n").unwrap();
     assert!(destination.contains("name: billing\n"), "{manifest}");
 }
+
+#[tokio::test]
+async fn batches_are_split_where_they_come_in() {
+    let mut splitting = catalogue();
+    splitting.retain(|_, recipe| recipe["webhook"]["split"].is_object());
+    assert_eq!(
+        Vec::from_iter(splitting.keys()),
+        [
+            "asana",
+            "azure-event-grid",
+            "hubspot",
+            "mailjet",
+            "sendgrid",
+            "xero"
+        ]
+    );
+    let folder = Files::new();
+    for (name, recipe) in splitting {
+        for (flags, splits) in [
+            ("--to https://example.com/ --destination billing", true),
+            ("--share", true),
+            ("--subscribe platform/mail", false),
+        ] {
+            let manifest = zen_fabric(&format!("init {name} {flags}")).await.ok();
+            let objects: Vec<Value> = serde_saphyr::from_multiple(&manifest).unwrap();
+            let expected = json!(splits.then_some(&recipe["webhook"]["split"]));
+            assert_eq!(objects[0]["spec"]["source"]["webhook"]["split"], expected);
+            assert_eq!(manifest.contains("docs/batches.md"), splits, "{manifest}");
+            let file = folder.write("manifest.yaml", manifest);
+            let report = zen_fabric(&format!("validate {file}")).await.ok();
+            assert!(!report.contains("split"), "{report}");
+        }
+    }
+}

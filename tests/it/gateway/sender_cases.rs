@@ -143,7 +143,8 @@ impl Stage {
         assert!(is_as_expected, "{id}: {answer:?} {}", answer.text());
         assert_answer(&answer, &case["answer"], id);
         let stored = self.world.tally(&uid).requests - stored_before;
-        assert_eq!(stored, u64::from(expect == "accept"), "{id}");
+        let of_single = u64::from(expect == "accept");
+        assert_eq!(stored, case["events"].as_u64().unwrap_or(of_single), "{id}");
         if expect == "accept"
             && file["webhook"]["idempotency"]["byContent"] == true
             && file["scheme"] == "publicKey"

@@ -99,6 +99,11 @@ impl Sender {
         self.webhook.contains_key("reply")
     }
 
+    /// Returns whether each entry of the sender's batches becomes an event.
+    pub(crate) fn splits(&self) -> bool {
+        self.webhook.contains_key("split")
+    }
+
     /// Returns whether a Destination signs with a Secret of its own.
     pub(crate) const fn needs_own_signature(&self) -> bool {
         matches!(self.sign, Signing::Own)

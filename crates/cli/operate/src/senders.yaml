@@ -4,7 +4,8 @@
 # title    the name as people write it
 # auth     one entry of an Ingestor's `auth`; `init` adds `secretRef`, or `keys.configMapRef` for `publicKey`
 # webhook  other fields of `spec.source.webhook`; with `reply`, `init` adds `response.after`. A wrong id loses events:
-#          use `idempotency.field` only if it names the event, and `byContent` only if each body has an id or a time
+#          use `idempotency.field` only if it names the event, and `byContent` only if each body has an id or a time.
+#          `split` needs `byContent`, and an id or a time in each entry
 # type     the Ingestor's `eventTypeFrom`; absent if the sender names no type
 # key      completes "VALUE is …"; absent if the scheme needs no key
 # keyFirst whether the key must be in place before the steps; default: if it is random, or there is a handshake
@@ -40,6 +41,7 @@ adyen:
     - Under Security, generate an HMAC key, and save the configuration.
   notes:
     - The signature covers eight fields. Don't trust the others, such as reason and additionalData.
+    - Only a request's first item is verified, so this Ingestor can't have split.
     - This serves Standard webhooks. Test and live need different keys.
   docs: https://docs.adyen.com/development-resources/webhooks/secure-webhooks/verify-hmac-signatures
   retries: for up to 30 days
@@ -131,6 +133,8 @@ asana:
     response: { status: 200 }
     handshake: asana
     maxBodyBytes: 8388608
+    split: { at: /events }
+    idempotency: { byContent: true }
   type: [/events/0/action]
   key: the X-Hook-Secret of Asana's answer to your POST /webhooks
   keyFirst: false
@@ -140,6 +144,7 @@ asana:
     - The answer has the key, as X-Hook-Secret.
   notes:
     - Create the hook first, and the Secret afterwards.
+    - A heartbeat has an empty list of events, on which body.events[0] fails. Your service gets about one a day.
   docs: https://developers.asana.com/docs/webhooks-guide
   retries: for up to 24 hours, with backoff; then it deletes the webhook
   limits: waits 10 s; one request has a list of events
@@ -152,6 +157,7 @@ azure-event-grid:
   webhook:
     handshake: eventGrid
     maxBodyBytes: 8388608
+    split: {}
     idempotency: { byContent: true }
   type: [/0/eventType, /type, /0/type]
   key: a random value that you also give the sender
@@ -162,8 +168,9 @@ azure-event-grid:
   notes:
     - The key doesn't cover the body.
     - With Microsoft Entra ID, use jwt instead of the key.
+    - With the CloudEvents schema and without batching, a body is one object and no list. Remove split then.
   retries: for up to 24 hours by default
-  limits: "one request may have several events. It is forwarded whole, with the type of the first"
+  limits: one request may have several events
   checked: docs
 
 bitbucket:
@@ -636,6 +643,8 @@ hubspot:
       timestampHeader: X-HubSpot-Request-Timestamp
   webhook:
     maxBodyBytes: 8388608
+    split: { ignore: [attemptNumber] }
+    idempotency: { byContent: true }
   type: [/0/subscriptionType]
   key: the app's client secret
   sign: { timestampFormat: milliseconds }
@@ -644,7 +653,7 @@ hubspot:
     - The app's tab Auth shows the Client secret.
   notes:
     - "The signature covers the URL: gateway.publicUrl must be right."
-    - A retry has another body, and so gets a new webhook-id. Drop duplicates by eventId, subscriptionId and occurredAt.
+    - An entry's eventId isn't unique. Drop duplicates by the header webhook-id, which a retry keeps.
   docs: https://developers.hubspot.com/docs/api/create-and-edit-webhook-subscriptions-in-private-apps
   retries: 10 times
   limits: waits 5 s; one request has a list of events
@@ -811,6 +820,30 @@ mailgun:
     - The signature stays in the body that is stored and forwarded.
   docs: https://documentation.mailgun.com/docs/mailgun/user-manual/webhooks/webhooks
   retries: for 8 hours, but not after a 406, and not for delivery notices
+  checked: docs
+
+mailjet:
+  title: Mailjet
+  auth:
+    basic: {}
+  webhook:
+    response: { status: 200 }
+    maxBodyBytes: 8388608
+    split: {}
+    idempotency: { byContent: true }
+  type: [/0/event, /event]
+  key: USER:PASSWORD, with a name of your choice and a password such as `openssl rand -hex 20` prints
+  keyFirst: true
+  sign: own
+  steps:
+    - In the account's settings for event tracking, enter ENDPOINT as the URL of each type of event that you want.
+    - Write the login into that URL, as in https://USER:PASSWORD@hooks.example.com/hooks/shop/mailjet.
+  notes:
+    - The password doesn't cover the body.
+    - MessageID has more digits than a double holds. In JavaScript, use Message_GUID.
+  docs: https://documentation.mailjet.com/hc/en-us/articles/360043578154-Event-Tracking-API
+  retries: every 30 s for up to 24 hours, after any answer but 200
+  limits: one request has a list of events, if they are grouped
   checked: docs
 
 meta:
@@ -1079,6 +1112,7 @@ sendgrid:
   webhook:
     idempotency: { byContent: true }
     maxBodyBytes: 8388608
+    split: {}
   type: [/0/event]
   key: the public key, as SendGrid shows it
   sign: own
@@ -1538,6 +1572,7 @@ xero:
   webhook:
     response: { status: 200, emptyBody: true }
     maxBodyBytes: 8388608
+    split: { at: /events }
     idempotency: { byContent: true }
   type: [/events/0/eventCategory]
   key: the webhook signing key
@@ -1545,6 +1580,9 @@ xero:
   steps:
     - "At Xero Developer, open the app: Webhooks, with ENDPOINT as Delivery URL. The page shows the Webhooks key."
     - When the Secret is in place, press Send 'Intent to receive'.
+  notes:
+    - The intent to receive has an empty list of events, on which body.events[0] fails. Your service gets it too.
+    - Each event keeps the firstEventSequence and lastEventSequence of its whole batch.
   docs: https://developer.xero.com/documentation/guides/webhooks/overview/
   retries: for up to 24 hours
   limits: waits 5 s; one request has a list of events

@@ -132,7 +132,9 @@ async fn init_send_a_destination_and_listen_agree_for_every_sender() {
         }
         let service = accepting_recorder();
         let algorithm = recipe["auth"]["publicKey"]["algorithm"].as_str();
-        let key = shop.connect(&name, SECRET, algorithm, &service).await;
+        let is_login = recipe["auth"]["basic"].is_object();
+        let secret = format!("{}{SECRET}", if is_login { "user:" } else { "" });
+        let key = shop.connect(&name, &secret, algorithm, &service).await;
         senders.push((name, recipe, key, service));
     }
     // Only these providers themselves can sign.

@@ -254,6 +254,10 @@ mailgun:
     signature: { token: $HEX, timestamp: "", signature: "" }
     event-data: { id: $HEX, event: $TYPE, timestamp: $SECONDS, recipient: test@example.com }
 
+mailjet:
+  type: sent
+  body: [{ event: $TYPE, time: $SECONDS, MessageID: $NUMBER, Message_GUID: $UUID, email: test@example.com }]
+
 meta:
   type: feed
   body:
