@@ -1,6 +1,7 @@
 //! Tests that Ingestors forward requests to services, with receivers on the loopback interface.
 
 mod backlog;
+mod batch_guide;
 mod catalogue;
 mod confirmed;
 mod credentials;
