@@ -75,6 +75,27 @@ spec:
                         maximum: 1000.0
                         minimum: 1.0
                         type: integer
+                      debounce:
+                        description: "Starts one Job for a burst of Observations with the same key: that of the newest, once the key's previous Job has ended. Absent: each Observation starts a Job."
+                        properties:
+                          key:
+                            description: "CEL expression over `event`, the Observation's `spec`. Only Observations with the same value supersede and wait for each other. Default: the Observation's `resource`."
+                            maxLength: 4096
+                            minLength: 1
+                            type: string
+                          period:
+                            default: 30s
+                            description: >-
+                              How long a key must get no newer Observation before its Job starts, 1s to 1h. A
+                              burst that doesn't end starts a Job after ten periods.
+                            maxLength: 22
+                            minLength: 2
+                            pattern: ^([0-9]{1,3}d)?([0-9]{1,4}h)?([0-9]{1,5}m)?([0-9]{1,6}s)?$
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be at least 1s and at most 1h
+                              rule: "[(self.contains('d') ? int(self.substring(0, self.indexOf('d'))) : 0) * 86400 + duration('0s' + self.substring(self.indexOf('d') + 1)).getSeconds()].all(s, s >= 1 && s <= 3600)"
+                        type: object
                       env:
                         additionalProperties:
                           maxLength: 4096
@@ -340,7 +361,7 @@ spec:
                 minimum: 0.0
                 type: integer
               missed:
-                description: "Number of Observations that the rule gave up: they waited for a day, found an automatic rule full, still waited when the rule became automatic, or came in a trial of `dev`. They also count in `passedOver`."
+                description: "Number of Observations that the rule gave up: they waited for a day, were deleted during `debounce`, found an automatic rule full, still waited when the rule became automatic, or came in a trial of `dev`. They also count in `passedOver`."
                 maximum: 9007199254740991.0
                 minimum: 0.0
                 type: integer
@@ -380,7 +401,8 @@ spec:
                 default: 0
                 description: >-
                   Number of Observations for which the rule created nothing, because the object
-                  has a remediation already, or because the rule gave them up (`missed`).
+                  has a remediation already, because a newer one took their place (`superseded`), or
+                  because the rule gave them up (`missed`).
                 maximum: 9007199254740991.0
                 minimum: 0.0
                 type: integer
@@ -549,6 +571,75 @@ spec:
                 required:
                 - of
                 type: object
+              superseded:
+                description: >-
+                  Number of Observations that started no Job, because `debounce` chose a newer
+                  one with the same key. They also count in `passedOver`.
+                maximum: 9007199254740991.0
+                minimum: 0.0
+                type: integer
+              waiting:
+                description: >-
+                  With `debounce`, the Observation of each key whose Job has yet to start. At 256
+                  keys, the rule reads no further until one has left.
+                items:
+                  description: The newest Observation of a key, whose Job hasn't started yet.
+                  properties:
+                    job:
+                      description: Name that its Job will have.
+                      maxLength: 253
+                      type: string
+                    key:
+                      description: Hash of the key. The key's Jobs have it in the label `zen.io/key`.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
+                      type: string
+                    keyedBy:
+                      description: Hash of the expression that gave the key.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
+                      type: string
+                    observation:
+                      description: Name of the Observation.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
+                    receivedAt:
+                      description: >-
+                        Time at which its event was accepted, or its finding reopened. This decides
+                        which Observation is the newest.
+                      format: date-time
+                      maxLength: 35
+                      pattern: >-
+                        ^[12][0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,9})?(Z|[+-]([01][0-9]|2[0-3]):[0-5][0-9])$
+                      type: string
+                    record:
+                      description: >-
+                        Its annotation `zen.io/record`, whose numbers decide between Observations of
+                        the same time.
+                      maxLength: 63
+                      type: string
+                    supersedes:
+                      default: 0
+                      description: Number of Observations that it has superseded.
+                      maximum: 9007199254740991.0
+                      minimum: 0.0
+                      type: integer
+                    waitsFor:
+                      description: Name of the unfinished Job for whose end it waits.
+                      maxLength: 253
+                      type: string
+                  required:
+                  - job
+                  - key
+                  - keyedBy
+                  - observation
+                  type: object
+                maxItems: 256
+                type: array
             type: object
         required:
         - spec

@@ -583,7 +583,7 @@ spec:
                           description: >-
                             CEL expression over `body`, `headers` and `query` that gives the event's key,
                             at most 1 KiB. It is sent as the header `zen-key`, and is the key of Kafka's
-                            record.
+                            record. While events wait for an HTTP service, their keys take turns.
                           maxLength: 4096
                           minLength: 1
                           type: string
@@ -2447,6 +2447,27 @@ spec:
                         x-kubernetes-validations:
                         - message: "timeout limits the wait for the Destination in after: set that, or remove timeout"
                           rule: "!has(self.timeout) || has(self.after)"
+                      split:
+                        description: "Makes an event of each entry of a batch: the request's body with the other entries cut out. `{}` if the body is the list. It needs `idempotency.byContent`. A batch may have 10,000 entries, each of which counts against `rateLimit`. Absent: a request is one event."
+                        properties:
+                          at:
+                            description: "JSON pointer to the list, such as `/events`. Default: the body is the list. A body without a list there, or with an empty one, stays one event."
+                            maxLength: 256
+                            minLength: 2
+                            pattern: ^(/([^/~{}]|~[01])+)+$
+                            type: string
+                          ignore:
+                            description: >-
+                              Top-level members of an entry that change when the sender retries, such as
+                              `attemptNumber`. They are delivered, but don't count for the entry's id.
+                            items:
+                              maxLength: 256
+                              minLength: 1
+                              type: string
+                            maxItems: 8
+                            type: array
+                            x-kubernetes-list-type: set
+                        type: object
                     required:
                     - auth
                     type: object
@@ -2463,6 +2484,18 @@ spec:
                       rule: "!has(self.reply) || (has(self.response) && has(self.response.after))"
                     - message: "reply sends a body, which response.emptyBody forbids: remove one of the two"
                       rule: "!has(self.reply) || !has(self.response) || !has(self.response.emptyBody) || !self.response.emptyBody"
+                    - fieldPath: .split
+                      message: "split recognises a repeated entry by its content: set idempotency.byContent: true"
+                      rule: "!has(self.split) || (has(self.idempotency) && has(self.idempotency.byContent) && self.idempotency.byContent)"
+                    - fieldPath: .split
+                      message: "split can't stand beside idempotency.field, which gives one id to a whole request: remove field, and list what changes in a retry in split.ignore"
+                      rule: "!has(self.split) || !has(self.idempotency) || !has(self.idempotency.field)"
+                    - fieldPath: .split
+                      message: "split can't stand beside response.after, with which one bad entry would fail its whole batch: remove one of the two"
+                      rule: "!has(self.split) || !has(self.response) || !has(self.response.after)"
+                    - fieldPath: .split
+                      message: "split can't stand beside allowUnsignedBody or sns, since whoever has seen a request could add entries that nobody has signed: remove one of the two"
+                      rule: "!has(self.split) || !self.auth.exists(entry, has(entry.sns) || has(entry.paypal) || (has(entry.hmac) && has(entry.hmac.allowUnsignedBody) && entry.hmac.allowUnsignedBody) || (has(entry.publicKey) && has(entry.publicKey.allowUnsignedBody) && entry.publicKey.allowUnsignedBody))"
                 type: object
                 x-kubernetes-validations:
                 - message: "exactly one source must be set: webhook, informer, logs, subscription"
@@ -3492,6 +3525,9 @@ spec:
         - fieldPath: .spec.source.webhook.response.after
           message: "after can't stand beside placement: another region may store the event, and answers at once"
           rule: "!(has(self.spec.source.webhook) && has(self.spec.source.webhook.response) && has(self.spec.source.webhook.response.after)) || !has(self.spec.placement)"
+        - fieldPath: .spec.source.webhook.split
+          message: "split can't stand beside placement, since regions hand over only single events: remove one of the two"
+          rule: "!has(self.spec.placement) || !has(self.spec.source.webhook) || !has(self.spec.source.webhook.split)"
         - fieldPath: .spec.placement.failover.destination
           message: must be the name of an entry of output.destinations
           rule: "!(has(self.spec.placement) && has(self.spec.placement.failover)) || ((has(self.spec.output) && has(self.spec.output.destinations) ? self.spec.output.destinations.size() : 0) > 0 && self.spec.output.destinations.exists(entry, entry.name == self.spec.placement.failover.destination))"
