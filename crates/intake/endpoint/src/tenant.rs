@@ -111,6 +111,14 @@ mod tests {
     }
 
     #[test]
+    fn the_debt_of_a_batch_is_waited_out() {
+        let tenant = Tenant::new(allowing(1, 1));
+        assert_eq!(tenant.take(T0), Ok(()));
+        tenant.owe(9, T0);
+        assert_eq!(tenant.take(T0), Err(Duration::from_secs(10)));
+    }
+
+    #[test]
     fn sources_and_senders_spend_separately() {
         let tenant = Tenant::new(allowing(10, 1));
         assert_eq!(tenant.check_sources(T0), Ok(()));

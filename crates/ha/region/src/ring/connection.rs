@@ -75,7 +75,8 @@ impl Connection {
         uptime: u64,
     ) -> Result<pb::KeepResponse, Status> {
         let mut client = RingClient::new(self.transport.clone());
-        let pieces = stream::iter(copy.to_pieces(uptime));
+        // The iterator is boxed, since the call holds it several times.
+        let pieces = stream::iter(Box::new(copy.to_pieces(uptime)));
         Ok(client.keep(pieces).await?.into_inner())
     }
 
