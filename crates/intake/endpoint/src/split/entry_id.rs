@@ -17,9 +17,8 @@ use serde::{
 use serde_json::value::RawValue;
 
 use base::text::hex_of_first;
+use decide::names::ENTRY_ID_PREFIX;
 use verify::sign::payload_digest;
-
-const ENTRY_ID_PREFIX: &str = "field/entry-";
 
 const ID_BYTES: usize = 16;
 
