@@ -160,7 +160,8 @@ impl Turns {
         while let Some(number) = self.round.front() {
             if let Some(lane) = self.lanes.get_mut(number) {
                 let first = lane.change(&mut self.capacity, |it| it.skip_to(&mut find_untried));
-                if let Some(event) = first.or(lane.reaches(oldest.position).then_some(oldest)) {
+                let in_place_of_left_out = lane.reaches(oldest.position).then_some(oldest);
+                if let Some(event) = first.or(in_place_of_left_out) {
                     self.offered = Some(event.position);
                     return event;
                 }

@@ -82,11 +82,10 @@ impl QueueTask {
             }
             Step::Sent(mut attempt, request, result, line) => {
                 self.record_response(attempt.journal_position, &request.transport, &result);
-                if !request.is_to_old_url() {
-                    self.end_request(&mut attempt, request, &result);
-                } else if let SendResult::Failed(_, failure) = result {
-                    return self.on_failure_of_old_url(attempt, failure, line.as_deref(), now);
+                if request.is_to_old_url() {
+                    return self.on_sent_to_old_url(attempt, result, line, now);
                 }
+                self.end_request(&mut attempt, request, &result);
                 self.on_sent(attempt, result, line, now);
             }
             Step::GaveUp {
@@ -250,7 +249,7 @@ impl QueueTask {
         self.end_attempt(attempt, end, now);
     }
 
-    fn on_sent(
+    pub(super) fn on_sent(
         &mut self,
         attempt: Attempt,
         result: SendResult,

@@ -42,7 +42,6 @@ pub(super) struct Sorting {
     look_at: Duration,
     is_running: bool,
     room: Room,
-    has_logged_lack_of_room: bool,
 }
 
 /// A queue's part of `Pools::turns`.
@@ -51,6 +50,7 @@ struct Room {
     /// `None` until the queue first sorts.
     member: Option<Arc<Member>>,
     units: Vec<Permit>,
+    has_logged_lack: bool,
 }
 
 impl Room {
@@ -67,7 +67,12 @@ impl Room {
                 .try_take(ROOM_UNIT_BYTES)
         };
         self.units.extend(std::iter::from_fn(take).take(missing));
-        self.units.len() == wanted
+        let has_all = self.units.len() == wanted;
+        if !has_all && !std::mem::replace(&mut self.has_logged_lack, true) {
+            let QueueSpec { ingestor, forward } = &queue.link.spec;
+            warn!(namespace = %ingestor.namespace, ingestor = %ingestor.name, destination = %forward.destination, "a backlog exceeds the memory for turns, so some of its events are sent oldest first; none is lost");
+        }
+        has_all
     }
 }
 
@@ -148,15 +153,8 @@ impl QueueTask {
 
     /// Cuts the longest lanes until the queue has room for all, and for `spare_bytes`. Returns whether it has.
     fn fit_into_room(&mut self, spare_bytes: usize) -> bool {
-        let (turns, sorting) = (self.schedule.turns(), &mut self.sorting);
-        while !sorting
-            .room
-            .resize(turns.bytes() + spare_bytes, &self.queue)
-        {
-            if !std::mem::replace(&mut sorting.has_logged_lack_of_room, true) {
-                let QueueSpec { ingestor, forward } = &self.queue.link.spec;
-                warn!(namespace = %ingestor.namespace, ingestor = %ingestor.name, destination = %forward.destination, "a backlog exceeds the memory for turns, so some of its events are sent oldest first; none is lost");
-            }
+        let (turns, room) = (self.schedule.turns(), &mut self.sorting.room);
+        while !room.resize(turns.bytes() + spare_bytes, &self.queue) {
             if !turns.cut_longest_lanes() {
                 return false;
             }

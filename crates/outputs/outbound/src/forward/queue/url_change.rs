@@ -13,7 +13,6 @@ use delivery::{
     attempts::AttemptLine,
     schedule::{Attempt, AttemptEnd, Failure},
 };
-use reports::facts::ForwardProblem;
 
 /// Time that requests to the old URL get, so that a service which works and only moves sees few events twice.
 const OLD_URL_GRACE: Duration = Duration::from_secs(2);
@@ -72,19 +71,27 @@ pub(super) async fn until_replaced(
 }
 
 impl QueueTask {
-    /// Lets the event of a failed request to the old URL be sent again at once. The failure says nothing about the new
-    /// URL, so it neither delays the event, nor pauses the queue, nor makes a dead letter.
-    pub(super) fn on_failure_of_old_url(
+    /// Lets the event of a failed request be sent again at once. The failure says nothing about the new URL, so it
+    /// neither delays the event, nor pauses the queue, nor makes a dead letter.
+    pub(super) fn on_sent_to_old_url(
         &mut self,
         attempt: Attempt,
-        failure: ForwardProblem,
-        line: Option<&AttemptLine>,
+        result: SendResult,
+        line: Option<Box<AttemptLine>>,
         now: Duration,
     ) {
-        let position = attempt.journal_position;
-        *self.interruptions.entry(position).or_default() += 1;
-        self.last_failure = Some(failure);
-        self.queue.record(line);
+        match result {
+            SendResult::Failed(_, failure) | SendResult::Rejected(failure) => {
+                let position = attempt.journal_position;
+                *self.interruptions.entry(position).or_default() += 1;
+                self.last_failure = Some(failure);
+                self.queue.record(line.as_deref());
+            }
+            SendResult::Held(_) => {}
+            SendResult::Accepted | SendResult::Interrupted(_) | SendResult::Unrepeatable(_) => {
+                return self.on_sent(attempt, result, line, now);
+            }
+        }
         self.end_attempt(attempt, AttemptEnd::Postponed(Duration::ZERO), now);
     }
 }
