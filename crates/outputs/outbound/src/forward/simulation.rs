@@ -154,7 +154,7 @@ fn each_planted_mistake_breaks_its_promise() {
         (EachDroppingQueueHasItsOwnRoom, SendersAreAccepted, 2),
         (FreedLetterRoomGoesUnnoticed, Recovery, 1),
         (FailedConnectionsDoubleTheWait, Recovery, 4),
-        (NamespacesShareOneBudget, NoWaitForOthers, 2),
+        (NamespacesShareOneBudget, NoWaitForOthers, 3),
         (EachGatewayGetsTheWholeRate, Rate, 2),
         (AwaitedEventsAreCommittedLate, NoWaitForOthers, 0),
         (UnreadableEventIsDiscarded, Accounting, 1),
