@@ -35,9 +35,6 @@ const MAX_BODY_FOR_THREE_OUTPUTS: u64 = 64 * 1_024 * 1_024 / 3;
 /// Schemes that sign with every key of a Secret. The others use one, and a new key must not replace it unasked.
 const SIGN_WITH_ALL_KEYS: [&str; 3] = ["standardWebhooks", "stripe", "pagerduty"];
 
-const SPLIT_REMARK: &str =
-    "Each entry of a batch becomes an event, whose body is a batch of one: see docs/batches.md.";
-
 /// Maximum length of a DNS label, which names an Ingestor and a namespace.
 const MAX_NAME_CHARS: usize = 63;
 
@@ -399,7 +396,7 @@ impl Setup<'_> {
         let max_body = sender.webhook.get("maxBodyBytes").and_then(Value::as_u64);
         let is_full = self.choices.to.is_some() && max_body > Some(MAX_BODY_FOR_THREE_OUTPUTS);
         let remarks = [
-            sender.splits().then(|| SPLIT_REMARK.to_owned()),
+            sender.remark_on_batches().map(str::to_owned),
             (sender.needs_reply() && self.choices.to.is_none())
                 .then(|| "The sender gets no reply until you run init again with --to.".to_owned()),
             is_full.then(|| {

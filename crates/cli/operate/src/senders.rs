@@ -99,9 +99,10 @@ impl Sender {
         self.webhook.contains_key("reply")
     }
 
-    /// Returns whether each entry of the sender's batches becomes an event.
-    pub(crate) fn splits(&self) -> bool {
-        self.webhook.contains_key("split")
+    /// Returns what users of a recipe with `split` must know.
+    pub(crate) fn remark_on_batches(&self) -> Option<&'static str> {
+        let remark = "Each entry of a batch becomes an event, whose body is a batch of one: see docs/batches.md.";
+        self.webhook.contains_key("split").then_some(remark)
     }
 
     /// Returns whether a Destination signs with a Secret of its own.
