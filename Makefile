@@ -50,7 +50,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-console load-journal journal-crash chaos chaos-regions chaos-list picture bench-paging lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-console load-journal journal-crash chaos chaos-regions chaos-list picture bench-paging lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -166,16 +166,19 @@ test-fast: crates ## Run a selection of end-to-end tests, for each promise and m
 
 # Dozens of API servers start here. Rarer garbage collection saves each a tenth of its CPU, for 200 MB.
 test-ignored: export GOGC ?= 400
-test-ignored: test-programs tools data ## Run the tests that need a real API server, Helm, NATS, SeaweedFS, a browser or data of others
+test-ignored: test-programs tools data ## Run the tests that need a real API server, Helm, NATS, SeaweedFS, a browser or data of others, and the doc tests
+	@$(MAKE) --jobs=2 --keep-going test-with-tools test-docs
+
+test-with-tools:
 	$(TEST_PRODUCT) --tests -- --ignored $(addprefix --skip ,$(LONG_TESTS)) $(SKIP_MANUAL) $(T)
 
-test-long: ## Run what tests/long.txt keeps out of CI: many seeds, planted mistakes, the measuring tools' tests, the doc tests, Kafka, Gitea and further stores. A pass is recorded in .ci/long-run.txt
+test-long: ## Run what tests/long.txt keeps out of CI: many seeds, planted mistakes, the measuring tools' tests, Kafka, Gitea and further stores. A pass is recorded in .ci/long-run.txt
 	@# Without this make's flags, because a run with --ignore-errors would be recorded as a pass.
 	@MAKEFLAGS= ./tools/long-run.sh record make --no-print-directory long-suite
 
 long-suite:
 	@./tools/phase.sh build $(MAKE) --jobs=2 long-programs tools tools-long data
-	@$(MAKE) --jobs=2 --keep-going long-simulations long-processes long-packages test-docs lint-rival
+	@$(MAKE) --jobs=2 --keep-going long-simulations long-processes long-packages lint-rival
 
 long-programs: test-programs
 	$(TEST_LONG_PACKAGES) --tests --no-run
