@@ -236,8 +236,11 @@ async fn edits_and_limits_keep_the_order(world: &World) {
     builds.until_job("m2").await;
 }
 
-async fn a_full_rule_says_so_and_loses_nothing(world: &World) {
-    let builds = Builds::new(world, "full", &json!({ "debounce": { "period": "1h" } })).await;
+#[tokio::test]
+#[ignore = "needs kube-apiserver: make test-long"]
+async fn a_full_rule_says_so_and_loses_nothing() {
+    let world = World::new().await;
+    let builds = Builds::new(&world, "full", &json!({ "debounce": { "period": "1h" } })).await;
     let core = world.core(&builds.team);
     for branch in (0..256).map(|it| format!("b{it}")) {
         builds.push(&branch, &[&branch]).await;
@@ -274,6 +277,5 @@ async fn only_the_last_push_starts_a_job() {
     tokio::join!(
         Box::pin(a_burst_starts_its_newest_after_its_predecessor(&world)),
         Box::pin(edits_and_limits_keep_the_order(&world)),
-        Box::pin(a_full_rule_says_so_and_loses_nothing(&world)),
     );
 }
