@@ -14,6 +14,7 @@
 //! | `steps`, `commands` | what people do, between further faults |
 //! | `ledger`, `repeats`, `payloads` | the rules for every event, and for its bytes |
 //! | `second_copies`, `ring_copies` | scenes in which the store is away and a volume is lost, and the way of a second copy |
+//! | `batches` | senders that regroup and repeat the entries of their batches, under all these faults |
 //! | `absence` | a gateway that stays away for long |
 //! | `dropping` | moves into a queue with `whenFull: DropOldest` |
 //! | `ring_compression` | bodies that one gateway compresses for the journal of another |
@@ -31,6 +32,7 @@
 )]
 
 mod absence;
+mod batches;
 mod cluster;
 mod commands;
 mod core;

@@ -208,6 +208,22 @@ impl Cluster {
         self.change(key, "/spec/output/destinations/0", entry);
     }
 
+    /// Lets one of the bank's Ingestors take batches, with no rate limit to speak of.
+    pub(super) fn split_batches_of(&self, ingestor: &str) {
+        let key = key("ingestors", BANK, ingestor);
+        let mut webhook = self.objects.lock()[&key]["spec"]["source"]["webhook"].clone();
+        webhook["split"] = json!({ "at": "/events", "ignore": ["attempt"] });
+        webhook["idempotency"] = json!({ "byContent": true });
+        webhook["rateLimit"] = json!({ "requestsPerSecond": 100_000, "burst": 100_000 });
+        self.change(key, "/spec/source/webhook", webhook);
+    }
+
+    pub(super) fn order_by_entrys_customer(&self, ingestor: &str) {
+        let entry = json!({ "name": SERVICE, "ordered": true, "key": "body.events[0].customer" });
+        let key = key("ingestors", BANK, ingestor);
+        self.change(key, "/spec/output/destinations/0", entry);
+    }
+
     /// Returns whether the events of one of the bank's Ingestors must run only once.
     pub(super) fn takes_commands(&self, ingestor: &str) -> bool {
         let last = if ingestor == SHARED { STEADY } else { ingestor };

@@ -15,6 +15,10 @@ pub(super) struct Sent {
     /// The key of an ordered event, and the person whose events an erasure chooses.
     pub(super) customer: usize,
     pub(super) lacks_id: bool,
+    /// True if it is sent as an entry of batches.
+    pub(super) is_entry: bool,
+    /// Each `webhook-id` with which an entry has arrived, behind the Ingestor that has sent it.
+    pub(super) webhook_ids: BTreeSet<(String, String)>,
     pub(super) sent_at: Duration,
     /// The gateway that got its last request.
     pub(super) gateway: String,

@@ -1,6 +1,14 @@
 //! Carries the calls that ask for a second copy, and notes in the ledger which volumes get one.
 
-use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    convert::Infallible,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::{Request, Response};
@@ -32,6 +40,7 @@ pub(super) struct Copies {
     ledger: Arc<Mutex<Ledger>>,
     /// Those of the next calls.
     pub(super) delays: Mutex<VecDeque<Delay>>,
+    pub(super) calls: AtomicUsize,
 }
 
 impl Copies {
@@ -39,6 +48,7 @@ impl Copies {
         Self {
             ledger,
             delays: Mutex::default(),
+            calls: AtomicUsize::default(),
         }
     }
 
@@ -47,6 +57,7 @@ impl Copies {
         request: Request<Body>,
         server: RingServer,
     ) -> Result<Response<Body>, Infallible> {
+        self.calls.fetch_add(1, Relaxed);
         let delay = self.delays.lock().pop_front().unwrap_or_default();
         let carrying = self.carry_with(delay, request, server);
         if !delay.breaks {

@@ -38,7 +38,7 @@ use super::{
 use base::mistakes::Mistakes;
 
 /// Time in which all gateways learn of a change, by a probe or a watch, or in which they admit a subscriber.
-const NEWS_TAKE: Duration = Duration::from_secs(4);
+pub(super) const NEWS_TAKE: Duration = Duration::from_secs(4);
 
 /// So many that each of two peers comes first for some.
 const EVENTS: usize = 18;
@@ -155,7 +155,7 @@ fn assert_rules_hold(scenes: &[Scene]) {
 }
 
 /// Returns once all gateways know of the outage, so that no stalled write causes a duplicate.
-async fn begin_outage(fleet: &Fleet) -> Verdict {
+pub(super) async fn begin_outage(fleet: &Fleet) -> Verdict {
     fleet.set_store_down(true);
     let knows = || {
         fleet

@@ -13,6 +13,7 @@ use regex::bytes::Regex;
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::{
+    batches::note_part,
     cluster::{API_KEY, AUDIT, BANK, MOODY, REJECTED},
     fleet::Fleet,
     ledger::Sent,
@@ -57,7 +58,7 @@ pub(super) fn path(team: &str, ingestor: &str) -> String {
 }
 
 /// LZ4 replaces the second word by a reference, so only a reader that decompresses the body finds its number.
-fn body_of(number: usize, event: &Sent) -> Vec<u8> {
+pub(super) fn body_of(number: usize, event: &Sent) -> Vec<u8> {
     let beginning = format!("payload payload {number} of {}", address_of(event.customer));
     let mut body = vec![b'.'; event.body_bytes];
     body[..beginning.len()].copy_from_slice(beginning.as_bytes());
@@ -172,7 +173,11 @@ impl Receivers for Fleet {
         let number = number_in(&body);
         let sent = &mut self.ledger.lock().0[number];
         sent.is_misdirected |= !head.uri.path().ends_with(sent.team);
-        sent.is_altered |= body != body_of(number, sent);
+        if sent.is_entry {
+            note_part(number, sent, &head.headers, &body);
+        } else {
+            sent.is_altered |= body != body_of(number, sent);
+        }
         let is_audit = head.uri.host().unwrap().starts_with(AUDIT);
         let state = *self.services.lock();
         let status = match state {

@@ -1,0 +1,248 @@
+//! Sends batches whose entries are regrouped and repeated, to an unordered Ingestor, an ordered one, and a publisher
+//! with an ordered subscriber.
+//!
+//! | module | has |
+//! |---|---|
+//! | `sender` | a sender that batches, and the form of its requests |
+//! | `faults` | what happens to the fleet meanwhile |
+//! | `rules` | what must hold for the entries afterwards |
+
+mod faults;
+mod rules;
+mod sender;
+
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use futures::{FutureExt as _, future::join_all};
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+pub(super) use self::sender::note_part;
+use self::sender::{BatchSender, Counts};
+use super::{
+    Verdict, assert_rules_hold,
+    cluster::{HOOK, MOODY, ORDERS, SHARED, STEADY},
+    flags,
+    fleet::Fleet,
+    mistakes::assert_all_are_found,
+    pod::PODS,
+    repeatable::Outcome,
+    require, run_history,
+    second_copies::{NEWS_TAKE, begin_outage},
+    seeds,
+    traffic::{SMALL, ServiceState},
+};
+use base::mistakes::Mistakes;
+use config::{Bytes, StoreCompression};
+
+/// More than a gateway stores at once.
+const LONG_LIST: usize = 600;
+
+/// An entry that a nearly full share refuses, although it has room for many small ones.
+const LARGE_ENTRY: usize = 60 << 10;
+
+/// The 0.7 s for which a gateway waits for deliveries, and the time for one second copy.
+const ONE_WAIT: Duration = Duration::from_millis(1_200);
+
+/// A scene is played with one of so many seeds.
+const SEEDS_PER_SCENE: usize = 100;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scene {
+    Calm,
+    /// Gateways are killed until so many batches have had an entry that was sent before.
+    Kills(usize),
+    Stalls,
+    FullQuotas,
+    LostVolume,
+    Gate,
+}
+
+impl Scene {
+    async fn act(self, fleet: &Arc<Fleet>, counts: &Mutex<Counts>) -> Verdict {
+        let sender = |ingestor| BatchSender::new(fleet, ingestor, counts);
+        // An ordered Ingestor has one sender, since only that one's entries have an order.
+        let senders = [HOOK, HOOK, HOOK, ORDERS, SHARED].map(sender);
+        match self {
+            Self::Calm => return calm(fleet, senders).await,
+            Self::Gate => return gate(fleet, [HOOK, ORDERS, SHARED].map(sender)).await,
+            Self::Kills(repeats) => {
+                send_during(senders, faults::kills(fleet, counts, repeats)).await?;
+            }
+            Self::Stalls => {
+                let senders = senders.map(BatchSender::that_may_hang_up);
+                send_during(senders, faults::stalls(fleet)).await?;
+            }
+            Self::FullQuotas => {
+                let senders = senders.map(|it| it.with_sizes(&[SMALL, SMALL, LARGE_ENTRY]));
+                send_during(senders, faults::full_quotas(fleet, counts)).await?;
+            }
+            Self::LostVolume => send_during(senders, faults::lost_volume(fleet)).await?,
+        }
+        judge(fleet).await
+    }
+}
+
+/// The senders stop with the fault. What they haven't got acknowledged by then stays so.
+async fn send_during<const N: usize>(
+    senders: [BatchSender<'_>; N],
+    fault: impl Future<Output = Verdict>,
+) -> Verdict {
+    tokio::select! {
+        biased;
+        verdict = Box::pin(fault) => verdict,
+        _ = join_all(senders.map(BatchSender::send_steadily)) => unreachable!(),
+    }
+}
+
+async fn judge(fleet: &Fleet) -> Verdict {
+    fleet.set_store_down(false);
+    fleet.set_services(ServiceState::Up);
+    fleet.settle().await?;
+    rules::verdict(&fleet.ledger.lock())
+}
+
+async fn calm<const N: usize>(fleet: &Fleet, senders: [BatchSender<'_>; N]) -> Verdict {
+    // The ring leaves ordered entries where they arrive, so only that gateway recognises their repeats.
+    let senders = senders.map(|it| match it.ingestor {
+        HOOK => it,
+        _ => it.only_to(fleet.random.index(PODS)),
+    });
+    let unordered = &senders[0];
+    let list = unordered.new_entries(LONG_LIST);
+    let pods = fleet.pods().into_iter();
+    join_all(pods.map(|pod| unordered.post(pod, &list))).await;
+    send_during(senders, sleep(Duration::from_secs(6)).map(Ok)).await?;
+    judge(fleet).await?;
+    let ledger = fleet.ledger.lock();
+    ledger.require(0, "a batch is refused in calm times", |it| {
+        it.refusal.is_none()
+    })?;
+    ledger.require(0, "an entry is repeated in calm times", |it| {
+        it.arrivals.len().max(it.moody_arrivals.len()) <= 1
+    })
+}
+
+/// Sends each list to one gateway while the store is away, and then destroys that gateway's volume.
+async fn gate<const N: usize>(fleet: &Fleet, senders: [BatchSender<'_>; N]) -> Verdict {
+    begin_outage(fleet).await?;
+    let index = fleet.random.index(PODS);
+    let copy_calls = || fleet.world().ring.copies.calls.load(Relaxed);
+    let pass = async |sender: &BatchSender<'_>, list: &[usize], copies: usize| {
+        let (calls_before, began_at) = (copy_calls(), fleet.elapsed());
+        let is_acknowledged = sender.post(fleet.pod(index), list).await;
+        let (calls, waited) = (copy_calls() - calls_before, fleet.elapsed() - began_at);
+        let rule = format!(
+            "a batch of {} for {} doesn't pass the gate once: {calls} copies and not {copies}, in {waited:?}, {:?}",
+            list.len(),
+            sender.ingestor,
+            fleet.ledger.lock().0[list[0]],
+        );
+        require(
+            is_acknowledged && calls == copies && waited <= ONE_WAIT,
+            &rule,
+        )
+    };
+    pass(&senders[0], &senders[0].new_entries(3), 0).await?;
+    fleet.set_services(ServiceState::Slow);
+    for sender in &senders {
+        let length = if sender.ingestor == HOOK {
+            LONG_LIST
+        } else {
+            30
+        };
+        let list = sender.new_entries(length);
+        pass(sender, &list, 1).await?;
+        pass(sender, &list[length / 2..], 0).await?;
+        let extended = [&list[length - 2..], &sender.new_entries(2)].concat();
+        pass(sender, &extended, 1).await?;
+    }
+    fleet.destroy_volumes(&[index]);
+    fleet.replace(index).await;
+    judge(fleet).await
+}
+
+async fn split_batches(fleet: &Fleet) {
+    let cluster = &fleet.world().cluster;
+    cluster.share(&[STEADY, MOODY]);
+    for ingestor in [HOOK, ORDERS, SHARED] {
+        cluster.split_batches_of(ingestor);
+    }
+    for ingestor in [ORDERS, MOODY] {
+        cluster.order_by_entrys_customer(ingestor);
+    }
+    sleep(NEWS_TAKE).await;
+}
+
+fn play(seed: u64, scene: Scene, mistakes: Mistakes) -> Outcome {
+    let mut config = flags(seed, &[]);
+    if scene == Scene::FullQuotas {
+        config.journal.share_bytes = Some(Bytes::mib(1));
+        config.store.compression = StoreCompression::Off;
+    }
+    let (counts, mut entries) = (Mutex::default(), String::new());
+    let outcome = run_history(seed, config, mistakes, async |fleet| {
+        split_batches(fleet).await;
+        let verdict = Box::pin(scene.act(fleet, &counts)).await;
+        entries = rules::summary(&fleet.ledger.lock());
+        verdict
+    });
+    let report = |text| format!("{text}, in {scene:?}: {:?}; {entries}", counts.lock());
+    outcome.map(report).map_err(report)
+}
+
+fn scene_seeds() -> impl Iterator<Item = u64> {
+    seeds().step_by(SEEDS_PER_SCENE)
+}
+
+#[test]
+fn no_entry_is_repeated_in_calm_times() {
+    assert_rules_hold(|seed| play(seed, Scene::Calm, &[]), scene_seeds());
+}
+
+#[test]
+fn entries_outlast_kills() {
+    assert_rules_hold(|seed| play(seed, Scene::Kills(60), &[]), scene_seeds());
+}
+
+#[test]
+fn entries_outlast_stalls_and_senders_that_hang_up() {
+    assert_rules_hold(|seed| play(seed, Scene::Stalls, &[]), scene_seeds());
+}
+
+#[test]
+fn a_full_quota_keeps_the_order_of_a_list() {
+    assert_rules_hold(|seed| play(seed, Scene::FullQuotas, &[]), scene_seeds());
+}
+
+#[test]
+fn entries_outlast_a_volume_that_is_lost_while_the_store_is_away() {
+    assert_rules_hold(|seed| play(seed, Scene::LostVolume, &[]), scene_seeds());
+}
+
+#[test]
+fn a_batch_passes_the_gate_once() {
+    assert_rules_hold(|seed| play(seed, Scene::Gate, &[]), scene_seeds());
+}
+
+#[test]
+#[ignore = "a long history: make test-long"]
+fn a_thousand_repeated_batches_outlast_kills() {
+    assert_rules_hold(|seed| play(seed, Scene::Kills(1_000), &[]), seeds().take(1));
+}
+
+#[test]
+#[ignore = "plants mistakes: make test-long"]
+fn scenes_find_the_mistakes_in_batches() {
+    use gateway::mistakes::Mistake::*;
+    use journal::mistakes::Mistake::StagesAfterRefusal;
+    let cases: &[(Mistakes, Scene, &str)] = &[
+        (&[&AnswersBeforeLastPart], Scene::Kills(60), "is lost"),
+        (&[&EnvelopeInEntryId], Scene::Calm, "two ids"),
+        (&[&StagesAfterRefusal], Scene::FullQuotas, "overtaken"),
+    ];
+    assert_all_are_found(cases, play);
+}
