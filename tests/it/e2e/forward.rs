@@ -2,6 +2,7 @@
 
 mod backlog;
 mod batch_guide;
+mod batches;
 mod catalogue;
 mod confirmed;
 mod credentials;

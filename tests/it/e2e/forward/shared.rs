@@ -1,5 +1,6 @@
 //! Tests that `shop` shares its webhook with other teams, which subscribe to it.
 
+mod batches;
 mod ledger;
 
 use super::*;

@@ -1,0 +1,187 @@
+//! Tests that `split` makes an event of each entry of a batch.
+
+use super::*;
+
+const SENDERS_SECRET: &str = "a secret of the sender";
+const SERVICES_SECRET: &str = "a secret of the service";
+
+/// Returns the body of a batch. Its envelope and its entries' `attempt` differ with `attempt`.
+fn batch(attempt: u32, entries: &[(&str, &str)]) -> String {
+    let entry = |(customer, kind): &(&str, &str)| {
+        format!(
+            r#"{{"type":"{kind}", "customer":"{customer}","attempt":{attempt},"id":25000000000000000001}}"#
+        )
+    };
+    let entries = Vec::from_iter(entries.iter().map(entry)).join(",");
+    format!(r#"{{"delivery":{attempt},"events":[{entries}]}}"#)
+}
+
+fn parts(attempt: u32, entries: &[(&str, &str)]) -> BTreeSet<Bytes> {
+    let part = |entry: &(&str, &str)| batch(attempt, &[*entry]).into();
+    entries.iter().map(part).collect()
+}
+
+impl Shop {
+    /// Creates the Ingestor for batches that are signed as GitHub signs, with the other fields of its spec.
+    async fn batch_ingestor(&self, mut spec: Value) {
+        self.secret("sender", json!({ "value": SENDERS_SECRET }))
+            .await;
+        let webhook = json!({
+            "auth": [{ "github": { "secretRef": { "name": "sender" } } }],
+            "split": { "at": "/events", "ignore": ["attempt"] },
+            "idempotency": { "byContent": true },
+            "eventTypeFrom": ["/events/0/type"],
+        });
+        spec["source"] = json!({ "webhook": webhook });
+        let manifest = ingestor_manifest("shop", "hook", spec);
+        self.api::<Ingestor>().await.create_from(manifest).await;
+        self.until_condition("Ready=True").await;
+    }
+
+    async fn post_signed_with(&self, secret: &str, body: &str) -> Answer {
+        let signature = sign::github(secret.as_bytes(), body.as_bytes());
+        self.try_post("", &[("x-hub-signature-256", &signature)], body)
+            .await
+    }
+
+    async fn post_signed(&self, body: &str) -> Answer {
+        let answer = self.post_signed_with(SENDERS_SECRET, body).await;
+        assert_eq!(answer.status, 202, "{}", answer.text());
+        answer
+    }
+
+    async fn until_refused(&self, reason: &str, count: i64) -> String {
+        self.until_status(&format!("{count} are refused as {reason}"), |status| {
+            let mut refusals = status.refused_requests.into_iter();
+            Some(
+                refusals
+                    .find(|it| it.reason == reason && it.count == count)?
+                    .message,
+            )
+        })
+        .await
+    }
+}
+
+const FIRST_BATCH: [(&str, &str); 3] = [("ann", "opened"), ("bob", "bounced"), ("cat", "opened")];
+const NEW_ENTRY: (&str, &str) = ("dan", "clicked");
+
+#[tokio::test]
+async fn each_entry_of_a_batch_is_an_event_of_its_own() {
+    let (shop, service) = (Shop::start(1).await, Service::start(Some("bounced")));
+    shop.secret("service", json!({ "value": SERVICES_SECRET }))
+        .await;
+    let sign = json!({ "github": { "secretRef": { "name": "service" } } });
+    shop.destination("mail", json!({ "url": service.url, "sign": sign }))
+        .await;
+    let entry = json!({ "name": "mail", "key": "body.events[0].customer" });
+    let output = json!({ "destinations": [entry], "keepFor": "1h" });
+    shop.batch_ingestor(json!({ "normalize": null, "output": output }))
+        .await;
+
+    refused_batches_are_counted(&shop).await;
+    entries_have_their_own_keys_and_retries(&shop, &service).await;
+    another_grouping_adds_only_what_is_missing(&shop).await;
+
+    // So the refused batches have left nothing.
+    let entry = shop
+        .until_entry("mail", |it| it.sent >= 4 && it.backlog == 0)
+        .await;
+    assert_eq!(entry.queued, 4);
+    let expected = &parts(1, &FIRST_BATCH) | &parts(2, &[NEW_ENTRY]);
+    assert_eq!(service.bodies(), expected);
+    for (kind, count) in [
+        ("opened", 2),
+        ("bounced", 1),
+        ("clicked", 1),
+        ("refused", 0),
+    ] {
+        eventually(&format!("{count} events are {kind}"), async || {
+            shop.on_page(json!({ "type": kind })).await.len() == count
+        })
+        .await;
+    }
+}
+
+async fn refused_batches_are_counted(shop: &Shop) {
+    let forged = batch(1, &[("eve", "refused"), ("mal", "refused")]);
+    shop.try_post("", &[], &forged).await.is_problem(401);
+    let answer = shop.post_signed_with("another secret", &forged).await;
+    answer.is_problem(401);
+
+    let customers = Vec::from_iter((0..10_001).map(|it| it.to_string()));
+    let entries = Vec::from_iter(customers.iter().map(|it| (it.as_str(), "refused")));
+    let answer = shop
+        .post_signed_with(SENDERS_SECRET, &batch(1, &entries))
+        .await;
+    answer.is_problem(413);
+
+    shop.until_refused("missing_signature", 1).await;
+    shop.until_refused("bad_signature", 1).await;
+    assert_contains(&shop.until_refused("batch_too_large", 1).await, "entries");
+}
+
+async fn entries_have_their_own_keys_and_retries(shop: &Shop, service: &Service) {
+    let answer = shop.post_signed(&batch(1, &FIRST_BATCH)).await;
+    assert!(!answer.is_replay());
+    assert_eq!(answer.header("location"), None);
+    service.until_it_has(2).await;
+    let refused = service.first_refused().await;
+    assert_eq!(
+        service.bodies(),
+        parts(1, &[FIRST_BATCH[0], FIRST_BATCH[2]])
+    );
+
+    service.mend();
+    let arrived = service.until_it_has(3).await;
+    let mut ids = BTreeSet::new();
+    for (headers, body) in &arrived {
+        let customer = &serde_json::from_slice::<Value>(body).unwrap()["events"][0]["customer"];
+        assert_eq!(headers["zen-key"], customer.as_str().unwrap());
+        let signature = sign::github(SERVICES_SECRET.as_bytes(), body);
+        assert_eq!(headers["x-hub-signature-256"], signature);
+        assert_contains(headers["zen-event-id"].to_str().unwrap(), "field/entry-");
+        assert_eq!(
+            headers["webhook-id"] == refused["webhook-id"],
+            customer == "bob"
+        );
+        ids.insert(&headers["webhook-id"]);
+    }
+    assert_eq!(ids.len(), 3);
+}
+
+async fn another_grouping_adds_only_what_is_missing(shop: &Shop) {
+    let [ann, bob, cat] = FIRST_BATCH;
+    let answer = shop
+        .post_signed(&batch(2, &[cat, NEW_ENTRY, ann, NEW_ENTRY]))
+        .await;
+    assert!(!answer.is_replay());
+    assert!(
+        shop.post_signed(&batch(3, &[NEW_ENTRY, bob]))
+            .await
+            .is_replay()
+    );
+}
+
+#[tokio::test]
+async fn each_entry_becomes_an_observation() {
+    let shop = Shop::start(1).await;
+    let event_type = json!({ "value": null, "expression": "body.events[0].type" });
+    shop.batch_ingestor(json!({ "normalize": { "eventType": event_type } }))
+        .await;
+    shop.post_signed(&batch(1, &FIRST_BATCH)).await;
+    shop.post_signed(&batch(2, &[FIRST_BATCH[1], NEW_ENTRY]))
+        .await;
+
+    let finished = |status: IngestorStatus| status.counters.filter(|it| it.observed >= 4);
+    assert_eq!(
+        shop.until_status("all are observed", finished)
+            .await
+            .accepted,
+        4
+    );
+    let observations = shop.api::<api::Observation>().await.items().await;
+    let mut types = Vec::from_iter(observations.into_iter().map(|it| it.spec.event_type));
+    types.sort();
+    assert_eq!(types, ["bounced", "clicked", "opened", "opened"]);
+}
