@@ -50,7 +50,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-console load-journal journal-crash chaos chaos-regions chaos-list picture bench-paging lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-console load-journal journal-crash chaos chaos-regions chaos-list picture bench-batches bench-paging lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -323,6 +323,9 @@ picture: ## Take the manual's pictures of the web UI, docs/*.png
 	$(CARGO) build --quiet $(PROGRAM)
 	kubectl=$$(./tools/provide.sh kubectl | cut -d' ' -f2-); PATH="$$(dirname "$$kubectl"):$$PATH" \
 		node tests/page/picture.mjs "$$(./tools/provide.sh page | cut -d' ' -f2)/node_modules" target/debug/zen-fabric docs
+
+bench-batches: $(if $(BINARY),,shipped) ## Measure an entry of a batch against a single event, and 10,000 entries against 1,000; BINARY=FILE: with that program; N: rounds (default 7). Needs Node.js
+	node benches/batches.mjs $(or $(N),7) $(or $(BINARY),target/shipped/zen-fabric)
 
 bench-paging: ## Measure the browser's CPU for the web UI's 30th page of events, against the first
 	$(CARGO) build --quiet $(PROGRAM)

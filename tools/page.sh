@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Checks the format and the types of the console's scripts, of their tests, and of the manual's script, and that the
-# vendored Preact is the pinned one.
+# Checks the format and the types of the console's scripts, of their tests, of benchmarks and of the manual's script, and
+# that the vendored Preact is the pinned one.
 # With --format, it formats them.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 modules=$(./tools/provide.sh page | cut -d' ' -f2-)/node_modules
 web=crates/cli/console/src/web
-files=("$web"/*.{js,ts} tests/page/*.mjs tools/docs/*.js)
+files=("$web"/*.{js,ts} tests/page/*.mjs benches/*.mjs tools/docs/*.js)
 prettier=(node "$modules/prettier/bin/prettier.cjs" --config tools/page/prettier.json --log-level warn)
 
 if [[ ${1:-} == --format ]]; then

@@ -7,6 +7,7 @@
 // the 30th.
 
 import { open, withPage } from './browser.mjs';
+import { medianAndRange } from './rounds.mjs';
 import { Shop, stripeEvent } from './shop.mjs';
 
 /** @import { CDPSession, Page } from 'playwright-core' */
@@ -84,15 +85,6 @@ const measureRound = async (page, link) => {
   const last = await costOfTurn(page, session, 'Older');
   await session.detach();
   return { first, last };
-};
-
-/**
- * @param {number[]} values
- * @param {number} digits
- */
-const medianAndRange = (values, digits) => {
-  const sorted = values.toSorted((a, b) => a - b).map(value => value.toFixed(digits));
-  return `${sorted[Math.floor(sorted.length / 2)]} (${sorted[0]} to ${sorted.at(-1)})`;
 };
 
 await Shop.run(async shop => {
