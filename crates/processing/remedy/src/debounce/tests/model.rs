@@ -92,6 +92,7 @@ impl History {
         self.in_journals.push(newer);
         self.settle()?;
         self.check_that_the_newest_ran()?;
+        self.end_jobs(100);
         self.now += 2 * DAY;
         self.in_journals.push(stale);
         self.settle()?;
@@ -147,11 +148,7 @@ impl History {
             let index = self.random.index(self.in_journals.len());
             self.observations.push(self.in_journals.remove(index));
         }
-        for job in self.jobs.iter_mut().filter(|it| it.ended_at.is_none()) {
-            if self.random.chance(10) {
-                (job.ended_at, job.started.has_ended) = (Some(self.now), true);
-            }
-        }
+        self.end_jobs(10);
         let now = self.now;
         self.jobs
             .retain(|it| it.ended_at.is_none_or(|at| at + DAY > now));
@@ -161,6 +158,14 @@ impl History {
             self.store_status();
         }
         self.start_due_jobs()
+    }
+
+    fn end_jobs(&mut self, percent: u64) {
+        for job in self.jobs.iter_mut().filter(|it| it.ended_at.is_none()) {
+            if self.random.chance(percent) {
+                (job.ended_at, job.started.has_ended) = (Some(self.now), true);
+            }
+        }
     }
 
     fn read_observations(&mut self, count: usize) {
