@@ -124,9 +124,8 @@ const SETS: &[&[&str]] = &[
     &["existing-certificates", "ipv6", "sources"],
 ];
 
-#[tokio::test]
-#[ignore = "needs kube-apiserver: make test-ignored"]
-async fn a_real_server_takes_the_charts() {
+/// Starts an API server with the objects that the files of values expect.
+async fn prepared_world() -> World {
     let world = World(RealCluster::start().await.unwrap());
     let namespace = json!({
         "apiVersion": "v1", "kind": "Namespace",
@@ -143,12 +142,23 @@ async fn a_real_server_takes_the_charts() {
     }
     // placement.yaml names it.
     world.kubectl_ok("create priorityclass high --value=1000", "");
+    world
+}
 
+#[tokio::test]
+#[ignore = "needs kube-apiserver: make test-ignored"]
+async fn a_real_server_takes_the_charts() {
+    let world = prepared_world().await;
     world.assert_accepts(&render(&[]));
     for set in SETS {
         world.assert_accepts(&render_files(&values_files(set)));
     }
+}
 
+#[tokio::test]
+#[ignore = "needs kube-apiserver, and takes minutes: make test-long"]
+async fn a_release_gives_the_named_rights_and_can_be_upgraded() {
+    let world = prepared_world().await;
     life_of_a_release(&world);
     programs_have_their_rights(&world);
     rights::are_those_that_the_page_names(&world);

@@ -324,7 +324,7 @@ async fn death_at_any_call_doubles_no_job() {
 }
 
 #[tokio::test]
-#[ignore = "needs kube-apiserver: make test-ignored"]
+#[ignore = "needs kube-apiserver: make test-long"]
 async fn limit_holds_while_cores_die() {
     let number = std::env::vars().find(|(name, _)| name == "ZEN_JOBS");
     let events = number.map_or(EVENTS, |(_, number)| number.parse().unwrap());
