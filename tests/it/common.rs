@@ -76,7 +76,12 @@ pub(crate) fn proof(
         .collect()
 }
 
-/// Returns whether a file below `folder` has this text. Files may be removed meanwhile.
+/// Returns a text of `len` bytes that takes all of those in a journal's quotas, since it doesn't shrink.
+pub(crate) fn filler(len: usize) -> String {
+    base::testing::seeded::Seeded::new(1).text(len)
+}
+
+/// Returns whether a file below `folder` has this text, also inside a compressed body. Files may be removed meanwhile.
 pub(crate) fn has_text(folder: &Path, text: &str) -> bool {
     let has_it = |path: &Path| {
         let bytes = std::fs::read(path).unwrap_or_default();
@@ -84,7 +89,8 @@ pub(crate) fn has_text(folder: &Path, text: &str) -> bool {
         let end = bytes.chunks(4_096).rposition(|it| it != [0; 4_096]);
         let written = &bytes[..end.map_or(0, |it| bytes.len().min((it + 1) * 4_096))];
         let pattern = regex::bytes::Regex::new(&regex::escape(text)).unwrap();
-        pattern.is_match(written)
+        let bodies = ::journal::wal::compressed_bodies_in(written);
+        pattern.is_match(written) || bodies.iter().any(|it| pattern.is_match(it))
     };
     let mut entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     entries.any(|it| has_text(&it.path(), text) || it.path().is_file() && has_it(&it.path()))

@@ -161,7 +161,7 @@ impl Gateway {
         let body = format!(
             r#"{{"n":{},"padding":"{}"}}"#,
             u64::MAX,
-            "x".repeat(padding)
+            crate::common::filler(padding)
         );
         Sender::new()
             .send(request.body(Full::from(body)).unwrap())

@@ -42,6 +42,8 @@ mod purge;
 mod read;
 mod recover;
 mod scan;
+#[cfg(feature = "testing")]
+mod search_for_tests;
 mod segments;
 mod sharing;
 #[cfg(feature = "testing")]
@@ -78,6 +80,8 @@ pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};
 pub use purge::{PurgeLimit, PurgeStep};
 pub use recover::RecoverError;
+#[cfg(feature = "testing")]
+pub use search_for_tests::compressed_bodies_in;
 pub use stage::shares::COMMIT_SHARE_BYTES;
 
 /// An open journal. Dropping it syncs what waits to be written, and releases its directory.

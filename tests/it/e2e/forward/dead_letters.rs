@@ -99,7 +99,7 @@ async fn dead_letters_that_fill_the_share_are_named_and_can_be_cancelled() {
         gives_up(),
     )
     .await;
-    let body = format!(r#"["{}"]"#, "x".repeat(100_000));
+    let body = format!(r#"["{}"]"#, common::filler(100_000));
     for _ in 0..12 {
         shop.looped(&body).await;
     }

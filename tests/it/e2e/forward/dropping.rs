@@ -5,7 +5,7 @@ use super::*;
 const EVENTS: i64 = 200;
 
 fn body(number: i64) -> String {
-    json!([number, "x".repeat(32 * 1_024)]).to_string()
+    json!([number, common::filler(32 * 1_024)]).to_string()
 }
 
 #[tokio::test]

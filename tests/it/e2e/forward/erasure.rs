@@ -154,6 +154,44 @@ async fn a_customers_events_leave_every_file_and_others_stay() {
 }
 
 #[tokio::test]
+async fn an_address_inside_compressed_bodies_is_found_and_erased() {
+    let (shop, _service) = Shop::with_quoting_service(Some("1h")).await;
+    for (name, mail) in [("ann", ANN), ("bob", "bob@example.com")] {
+        for kind in ["sent", "refused", "waits"] {
+            // LZ4 replaces the second domain by a reference.
+            let text = format!(
+                "info@example.com {} {mail} {}",
+                ".".repeat(60_000),
+                "-".repeat(99)
+            );
+            shop.send(&format!("{kind}-{name}"), json!({ kind: text }))
+                .await;
+        }
+    }
+    shop.until_entry("billing", |it| it.sent == 4 && it.dead_lettered == 2)
+        .await;
+    let data = shop.dir.path().join("data");
+    until("the history has the last event", || {
+        has_text(&data.join("history"), "waits-bob")
+    })
+    .await;
+    for folder in ["journal", "history"] {
+        assert!(has_text(
+            &data.join(folder),
+            &format!("{} {ANN}", ".".repeat(99))
+        ));
+    }
+    let files = std::fs::read_dir(data.join("history")).unwrap();
+    let bytes: u64 = files.map(|it| it.unwrap().metadata().unwrap().len()).sum();
+    assert!(bytes < 60_000, "the bodies are plain, in {bytes} bytes");
+
+    let erase = format!("erase -n shop --contains {ANN} --undelivered --yes");
+    shop.zen(&erase).await.prints(0, "erased 3 events\n");
+    assert!(!shop.has_on_disk(ANN) && shop.has_on_disk("bob@example.com"));
+    assert_eq!(shop.listed_ids().await.len(), 3);
+}
+
+#[tokio::test]
 async fn without_a_history_delivered_and_retried_events_go_too() {
     let (shop, service) = Shop::with_quoting_service(None).await;
     shop.send("sent", json!({ "sent": ANN })).await;

@@ -313,7 +313,7 @@ async fn a_full_history_refuses_no_sender_and_spares_other_namespaces() {
     assert_eq!(shop.dev.push("1", "{}").await.status, 202);
     shop.keeping(json!({ "normalize": null })).await;
     for n in 0..40 {
-        shop.post("", &[], &json!([n, "x".repeat(60_000)]).to_string())
+        shop.post("", &[], &json!([n, common::filler(60_000)]).to_string())
             .await;
     }
     assert_contains(

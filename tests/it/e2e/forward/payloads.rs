@@ -20,7 +20,7 @@ async fn a_delivered_payload_leaves_the_journal_behind_a_backlog() {
     ]))
     .await;
     for number in 0..30 {
-        let body = json!({ "waits": number, "padding": "x".repeat(100_000) });
+        let body = json!({ "waits": number, "padding": common::filler(100_000) });
         shop.post("", &[], &body.to_string()).await;
     }
     shop.post("", &[], r#"{"mail":"ann@example.com"}"#).await;

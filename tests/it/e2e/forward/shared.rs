@@ -218,8 +218,12 @@ async fn a_full_team_falls_behind_and_catches_up_after_a_kill() {
     })
     .await;
     for number in 0..50 {
-        shop.post("", &[], &json!([number, "x".repeat(100_000)]).to_string())
-            .await;
+        shop.post(
+            "",
+            &[],
+            &json!([number, common::filler(100_000)]).to_string(),
+        )
+        .await;
     }
     lab.service.until_it_has(50).await;
     let own = hr.until_condition("Degraded=True SubscriberBehind").await;

@@ -105,7 +105,7 @@ async fn a_pause_is_normal_until_half_of_the_share_is_used() {
 
     service.mend();
     for n in 1..=24 {
-        shop.post("", &[], &format!(r#"[{n}, "{}"]"#, "x".repeat(100_000)))
+        shop.post("", &[], &format!(r#"[{n}, "{}"]"#, common::filler(100_000)))
             .await;
     }
     let message = shop.until_condition("Degraded=True BacklogGrowing").await;

@@ -160,7 +160,7 @@ async fn a_careless_when_refuses_no_sender_and_says_what_it_drops() {
         shop.post(
             "",
             &[],
-            &format!(r#"{{"n":{n},"pad":"{}"}}"#, "x".repeat(100_000)),
+            &format!(r#"{{"n":{n},"pad":"{}"}}"#, common::filler(100_000)),
         )
         .await;
     }

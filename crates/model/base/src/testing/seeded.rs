@@ -39,6 +39,13 @@ impl Seeded {
         usize::try_from(self.below(bound)).unwrap_or(0)
     }
 
+    /// Returns `len` pseudo-random letters, which a journal stores at their full size.
+    pub fn text(&mut self, len: usize) -> String {
+        let letters: Vec<_> = ('a'..='z').chain('A'..='Z').collect();
+        let letter = || letters.get(self.index(letters.len())).copied();
+        std::iter::from_fn(letter).take(len).collect()
+    }
+
     /// Returns true with a probability of `percent` percent.
     pub fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent

@@ -21,9 +21,10 @@ pub(super) const SEGMENT_HEADER_LEN: usize = 64;
 pub(super) const BATCH_HEADER_LEN: usize = 40;
 pub(super) const ENTRY_HEADER_LEN: usize = 24;
 
-/// Format of id files, and of segments that have only plain bodies.
+/// Format of id files, and of the segments with only plain bodies that 0.7.0 writes.
 pub(super) const PLAIN_FORMAT: u8 = 1;
-/// Format of segments that may have compressed bodies, which builds for format 1 would deliver as they are.
+/// Format of all new segments, which may have compressed bodies. That holds even where the journal doesn't compress,
+/// since compaction copies older entries as they are.
 pub(super) const COMPRESSED_FORMAT: u8 = 2;
 /// The formats that this build reads.
 pub(super) const FORMATS: RangeInclusive<u8> = PLAIN_FORMAT..=COMPRESSED_FORMAT;
@@ -150,7 +151,7 @@ impl EntryKind {
         }
     }
 
-    fn from_code(code: u8) -> Option<Self> {
+    pub(super) fn from_code(code: u8) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.code() == code)
     }
 }

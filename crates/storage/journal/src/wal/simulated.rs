@@ -82,14 +82,3 @@ pub async fn run_committer<Turn, Synced>(
         }
     }
 }
-
-/// Returns the plain body of the event whose Ingestor's UID begins at `uid_at`, if those bytes are in a whole entry.
-/// It needs no salt, so a simulation can look into any file or object.
-#[must_use]
-pub fn body_of_entry(bytes: &[u8], uid_at: usize) -> Option<bytes::Bytes> {
-    let payload_at = uid_at.checked_sub(size_of::<u32>())?;
-    let header = bytes.get(payload_at.checked_sub(super::format::ENTRY_HEADER_LEN)?..)?;
-    let len = u32::from_le_bytes(*header.first_chunk()?) as usize;
-    let payload = bytes.get(payload_at..payload_at + len)?;
-    Some(super::entry::read_event(payload)?.body)
-}

@@ -110,7 +110,7 @@ async fn a_resend_says_that_events_were_deleted_while_it_waited() {
         shop.until_entry("billing", |entry| entry.backlog > 1_000)
             .await;
         for n in 0..30 {
-            shop.post("", &[], &json!([n, "x".repeat(60_000)]).to_string())
+            shop.post("", &[], &json!([n, common::filler(60_000)]).to_string())
                 .await;
         }
         eventually("the first events are gone", async || {

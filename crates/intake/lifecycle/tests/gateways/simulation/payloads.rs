@@ -1,9 +1,8 @@
 //! Searches every file of the gateways, and every decrypted object of their store, for payloads that must be gone.
 
-use std::{sync::LazyLock, time::Duration};
+use std::time::Duration;
 
 use futures::future::join_all;
-use regex::bytes::Regex;
 use tokio::time::sleep;
 
 use super::{
@@ -16,16 +15,13 @@ use super::{
     traffic::{SMALL, payloads_in},
 };
 use config::Config;
-use journal::wal::simulated::body_of_entry;
+use journal::wal::compressed_bodies_in;
 
 /// Returns the numbers of the events whose body is in these bytes, plain or in a compressed entry.
-fn stored_payloads_in(bytes: &[u8]) -> Vec<usize> {
-    static UID: LazyLock<Regex> = LazyLock::new(|| Regex::new("[0-9]{8}-0000-4000-8000-").unwrap());
+pub(super) fn stored_payloads_in(bytes: &[u8]) -> Vec<usize> {
     let mut numbers = Vec::from_iter(payloads_in(bytes));
-    for uid in UID.find_iter(bytes) {
-        if let Some(body) = body_of_entry(bytes, uid.start()) {
-            numbers.extend(payloads_in(&body));
-        }
+    for body in compressed_bodies_in(bytes) {
+        numbers.extend(payloads_in(&body));
     }
     numbers
 }

@@ -6,7 +6,7 @@ use futures::{FutureExt as _, future::BoxFuture};
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use super::traffic::payloads_in;
+use super::payloads::stored_payloads_in;
 use base::{
     mistakes::{AnyMistake, is_planted},
     tasks::Tasks,
@@ -41,7 +41,7 @@ pub(super) struct Volume {
 impl Volume {
     pub(super) fn empty(seed: u64) -> Self {
         Self {
-            journal: SimDisk::new(seed),
+            journal: SimDisk::new(seed).with_compressed_bodies(true),
             history: SimDisk::new(seed),
             write_delay: Arc::default(),
             caches: Arc::default(),
@@ -74,7 +74,7 @@ impl Volume {
     pub(super) fn local_payloads(&self) -> BTreeSet<usize> {
         let mut numbers = BTreeSet::new();
         for (file, _) in self.journal.files() {
-            numbers.extend(payloads_in(&self.journal.contents(&file)));
+            numbers.extend(stored_payloads_in(&self.journal.contents(&file)));
         }
         numbers
     }

@@ -14,7 +14,7 @@ use zen_fabric_journal::{
         events::{accepted, subscribe_all},
         storage::power_fails_after,
     },
-    wal::{Options, PurgeLimit},
+    wal::{Options, PurgeLimit, compressed_bodies_in},
 };
 
 use super::{Stepped, append_filtered_group, group, ids, options};
@@ -38,15 +38,21 @@ fn open(disk: &SimDisk) -> Stepped {
 
 /// Fills several segments with twelve events.
 fn filled(disk: &SimDisk) -> Stepped {
+    filled_with(disk, ADDRESS, ADDRESS)
+}
+
+/// Ann's copies have `body`, and all else that may quote her has `quote`.
+fn filled_with(disk: &SimDisk, body: &str, quote: &str) -> Stepped {
     let (journal, [_, billing, _]) = (open(disk), ids());
     // Only a claimed bucket lets the journal end the Ingestor's own records.
     let _core = journal.drive(subscribe_all(&*journal.wal));
     for number in 0..12 {
         let (mut copies, mut own) = group(number, 1_500);
         if OF_ANN.contains(&number) {
-            for event in copies.iter_mut().chain([&mut own]) {
-                event.body = ADDRESS.into();
+            for copy in &mut copies {
+                copy.body = body.to_owned().into();
             }
+            own.body = quote.to_owned().into();
         }
         accepted(journal.drive(append_filtered_group(&journal.wal, &copies, &own)));
     }
@@ -55,7 +61,7 @@ fn filled(disk: &SimDisk) -> Stepped {
             let letter = Letter {
                 index: 0,
                 reason: "ReceiverRefused".into(),
-                message: if number == 8 { ADDRESS } else { "422" }.into(),
+                message: if number == 8 { quote } else { "422" }.into(),
             };
             let giving_up = journal.queues.give_up(&billing, position, letter);
             assert_eq!(journal.drive(giving_up), Ok(true));
@@ -94,12 +100,22 @@ fn erase_and_purge(journal: &Stepped) -> Option<()> {
     Some(())
 }
 
+fn contents(disk: &SimDisk) -> impl Iterator<Item = Vec<u8>> {
+    let files = disk.files().into_iter();
+    files.map(|(name, _)| disk.contents(&name))
+}
+
+fn is_address_in(bytes: impl AsRef<[u8]>) -> bool {
+    String::from_utf8_lossy(bytes.as_ref()).contains(ADDRESS)
+}
+
+fn count_compressed_addresses(disk: &SimDisk) -> usize {
+    let bodies = contents(disk).flat_map(|it| compressed_bodies_in(&it));
+    bodies.filter(|it| is_address_in(it)).count()
+}
+
 fn has_address(disk: &SimDisk) -> bool {
-    let mut contents = disk
-        .files()
-        .into_iter()
-        .map(|(name, _)| disk.contents(&name));
-    contents.any(|it| String::from_utf8_lossy(&it).contains(ADDRESS))
+    contents(disk).any(is_address_in) || count_compressed_addresses(disk) > 0
 }
 
 #[track_caller]
@@ -143,6 +159,24 @@ fn a_power_cut_at_any_write_loses_no_other_event_and_a_repeat_leaves_no_byte() {
             }
         }
     }
+}
+
+#[test]
+fn an_address_that_only_compressed_bodies_have_goes_too() {
+    // LZ4 replaces the second domain by a reference.
+    let body = format!("bob@example.com {ADDRESS} {}", ".".repeat(3_000));
+    let disk = SimDisk::new(1).with_compressed_bodies(true);
+    let journal = filled_with(&disk, &body, "nobody");
+    assert!(!contents(&disk).any(is_address_in));
+    // Two events have two copies each, and one of those is also in a dead letter.
+    assert!(count_compressed_addresses(&disk) >= 5);
+
+    erase_and_purge(&journal).unwrap();
+    assert!(!has_address(&disk));
+    drop(journal);
+    disk.crash();
+    assert!(!has_address(&disk));
+    assert_others_are_whole(&open(&disk));
 }
 
 #[test]
