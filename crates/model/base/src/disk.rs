@@ -51,7 +51,7 @@ pub struct Properties {
     pub keeps_order: bool,
     /// A journal may write id files: no release that would overlook them opens this disk.
     pub allows_id_files: bool,
-    /// A journal should compress bodies: no release that would deliver them compressed opens this disk.
+    /// A journal should compress bodies. Only a store whose compression is off keeps them plain.
     pub compresses_bodies: bool,
 }
 
@@ -61,7 +61,7 @@ impl Properties {
         has_costly_syncs: false,
         keeps_order: false,
         allows_id_files: false,
-        compresses_bodies: false,
+        compresses_bodies: true,
     };
 }
 

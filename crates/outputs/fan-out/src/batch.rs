@@ -6,7 +6,7 @@ use crate::{
 };
 use base::{Event, Millis, Position, QueueId, RecordId};
 use journal::{
-    SubscriptionError,
+    CompressedBody, SubscriptionError,
     fan_out::{Cursors, KEYS_PER_SUBSCRIBER},
     forward::{ForwardQueues, QueuedCopy},
     wal::COMMIT_SHARE_BYTES,
@@ -47,6 +47,8 @@ pub(crate) struct Batch {
 pub(crate) struct Read {
     pub(crate) record: RecordId,
     pub(crate) copy: Event,
+    /// Its body as the publisher's queue has it, which the teams' copies take over.
+    pub(crate) compressed: Option<CompressedBody>,
     /// For a resent, retried or late event: the time of the next new one, or else the present.
     pub(crate) replay_time: Option<Millis>,
 }
@@ -54,7 +56,11 @@ pub(crate) struct Read {
 impl Read {
     /// Returns about its size in the journal.
     pub(crate) fn bytes(&self) -> u64 {
-        (self.copy.headers.packed_len() + self.copy.body.len()) as u64
+        let body = self
+            .compressed
+            .as_ref()
+            .map_or(&self.copy.body, CompressedBody::lz4);
+        (self.copy.headers.packed_len() + body.len()) as u64
     }
 }
 
@@ -147,9 +153,11 @@ impl Batch {
             let copies = fan_out.queues.read(&first.queue, &positions).await?;
             let log = fan_out.log_id;
             all.extend(positions.into_iter().zip(copies).map(|(position, copy)| {
+                let (copy, compressed) = copy?.into_event_and_compression();
                 Some(Read {
                     record: RecordId { log, position },
-                    copy: copy?.event,
+                    copy,
+                    compressed,
                     replay_time: None,
                 })
             }));

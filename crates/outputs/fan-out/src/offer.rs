@@ -16,7 +16,7 @@ use decide::forward::{
     LARGE_BODY, SharedEvent, SharingCondition,
     owed::{Debt, debts_of},
 };
-use journal::{AppendError, wal::COMMIT_SHARE_BYTES};
+use journal::{AppendError, CompressedBody, wal::COMMIT_SHARE_BYTES};
 
 /// A team whose turn it is.
 pub(crate) struct Recipient {
@@ -78,7 +78,13 @@ impl Recipient {
         let first_in_line = line.lock().await;
         let _staged = fan_out.staged.acquire_many(permits).await;
         drop(first_in_line);
-        let stored = fan_out.log.append_groups(&self.groups).await;
+        let reads = self
+            .handovers
+            .iter()
+            .filter_map(|it| events.get(it.event)?.as_ref());
+        let compressed: Vec<CompressedBody> =
+            reads.filter_map(|it| it.compressed.clone()).collect();
+        let stored = fan_out.log.append_groups(&self.groups, &compressed).await;
 
         let refused_bytes = self
             .groups

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, fmt, io, sync::Weak, time::Duration};
 
 use futures::future::BoxFuture;
 
-use crate::AppendError;
+use crate::{AppendError, CompressedBody};
 use base::{Event, Group, IngestorUid, Millis, Position, QueueId, RecordId};
 
 /// Number of idempotency keys that a journal remembers for a subscriber, so that 100 teams don't evict the keys of
@@ -31,8 +31,12 @@ pub struct VolumeReservation {
 
 pub trait FanOutLog: Send + Sync + fmt::Debug + 'static {
     /// Stores one subscriber's events durably and in order, up to the first that is refused. A known key is never a
-    /// conflict.
-    fn append_groups<'a>(&'a self, groups: &'a [Group]) -> BoxFuture<'a, StoredGroups>;
+    /// conflict. A body that is among `compressed` isn't compressed again.
+    fn append_groups<'a>(
+        &'a self,
+        groups: &'a [Group],
+        compressed: &'a [CompressedBody],
+    ) -> BoxFuture<'a, StoredGroups>;
 
     /// Replaces the event that waits at a position durably by one that differs only in its headers. It does nothing if
     /// the event has left. The caller holds off erasures from its read until this ends.

@@ -19,6 +19,5 @@ base::declare_mistakes! {
     BodyHasWrongLength,
     CarriedBodyLosesItsFlag,
     ReadersCountStoredBytes,
-    SegmentForgetsItsFormat,
     StagesAfterRefusal,
 }

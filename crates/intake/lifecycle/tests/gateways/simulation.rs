@@ -17,7 +17,7 @@
 //! | `batches` | senders that regroup and repeat the entries of their batches, under all these faults |
 //! | `absence` | a gateway that stays away for long |
 //! | `dropping` | moves into a queue with `whenFull: DropOldest` |
-//! | `ring_compression` | bodies that one gateway compresses for the journal of another |
+//! | `ring_compression` | bodies that one gateway compresses for the journal of another, and a store that keeps them plain |
 //! | `fallbacks` | the reasons for which an event stays at the gateway that has received it |
 //! | `shards` | endpoints that each have a few of the gateways, while those come and go |
 //! | `rotation` | a change of the store's key |

@@ -65,7 +65,10 @@ impl SimDisk {
         let sim = SimState {
             rng: Seeded::new(seed),
             faults: Faults::default(),
-            properties: Properties::LOCAL,
+            properties: Properties {
+                compresses_bodies: false,
+                ..Properties::LOCAL
+            },
             operations: 0,
             power_cuts: 0,
             file_ids: BTreeMap::new(),
@@ -93,7 +96,8 @@ impl SimDisk {
         self
     }
 
-    /// Makes a journal that is opened on this disk compress bodies.
+    /// Makes a journal that is opened on this disk compress bodies, as on a real one. By default they stay plain, so
+    /// that a test can fill a quota with any bytes.
     #[must_use]
     pub fn with_compressed_bodies(self, compresses_bodies: bool) -> Self {
         self.sim.lock().properties.compresses_bodies = compresses_bodies;

@@ -14,13 +14,13 @@ use serde_json::{Value, json};
 
 use super::{
     Verdict,
-    gateway::{publisher, shared_copy},
+    gateway::{destination, publisher, shared_copy},
     run,
     site::{LABELS, LARGE, Site, TEAMS, WHEN},
     variable,
 };
 use crate::mistakes::Mistake::*;
-use journal::port::Log as _;
+use journal::{CompressedBody, port::Log as _, wal::compressed_bodies_in};
 
 const OVER_AN_HOUR: Duration = Duration::from_mins(61);
 
@@ -228,6 +228,54 @@ fn an_empty_journal_awaits_the_teams_that_the_status_names() {
         site.send(3, 0).await;
         site.subscribe("b").await;
         require!(has_all_in_order(site, "b"));
+        Ok(())
+    });
+}
+
+/// The publisher's body is compressed in a way that the journal's own compression wouldn't choose.
+#[test]
+fn teams_take_over_the_compression_of_a_body() {
+    tell(&[], async |site| {
+        site.start_on(SimDisk::new(1).with_compressed_bodies(true))
+            .await;
+        for team in TEAMS {
+            site.subscribe(team).await;
+        }
+        let mut copy = shared_copy(0, &json!({ "padding": "x".repeat(3_000) }), site.now());
+        // The block has the start, a match for all but the last twelve bytes, and those.
+        let (start, end) = (&copy.body[..14], &copy.body[copy.body.len() - 12..]);
+        let length = copy.body.len() - start.len() - end.len() - 19;
+        let length = [
+            vec![255; length / 255],
+            vec![u8::try_from(length % 255).unwrap()],
+        ];
+        let parts: [&[u8]; 6] = [&[0xef], start, &[1, 0], &length.concat(), &[0xc0], end];
+        let block = parts.concat();
+        let compressed = CompressedBody::from_lz4(block.clone().into(), copy.body.len()).unwrap();
+        require!(compressed.plain() == &copy.body);
+        require!(CompressedBody::of(&copy.body).as_ref() != Some(&compressed));
+        copy.body = compressed.plain().clone();
+        site.gateway
+            .wal
+            .append(&copy.into(), Some(&compressed))
+            .await
+            .unwrap();
+        site.stalled.extend(TEAMS);
+        site.gateway.board.wake(&destination());
+        site.rest().await;
+
+        let disk = &site.gateway.disk;
+        let files = disk.files().into_iter();
+        let stored = Vec::from_iter(files.flat_map(|(name, _)| disk.contents(&name)));
+        let copies = compressed_bodies_in(&stored).len();
+        require!(copies > TEAMS.len());
+        require!(
+            stored
+                .windows(block.len())
+                .filter(|it| *it == block)
+                .count()
+                == copies
+        );
         Ok(())
     });
 }

@@ -1,6 +1,6 @@
 //! Appends events: adds them to the next group commit, and waits until they are durable or turn out to be repeats.
 
-use std::{future, sync::Arc};
+use std::{future, slice, sync::Arc};
 
 use futures::FutureExt as _;
 
@@ -20,6 +20,7 @@ impl Engine {
         group: &Group,
         compressed: Option<&CompressedBody>,
     ) -> Appending {
+        let compressed = compressed.map(slice::from_ref).unwrap_or_default();
         let admit = |encoded| Ok((self.admit(&encoded, None)?, encoded));
         match self.encode(group, compressed).and_then(admit) {
             Err(error) => future::ready(Err(error)).boxed(),

@@ -24,7 +24,7 @@ use super::{
     committer::FailOnPanic,
     disk::{Disk, DiskFile},
     erasure_locks::ErasureLocks,
-    format::{self, BATCH_HEADER_LEN, CrcSeed, SegmentEnd, SegmentId},
+    format::{BATCH_HEADER_LEN, CrcSeed, SegmentEnd, SegmentId},
     id_files::IdFileWriter,
     index::to_u64,
     options::{Durability, Options},
@@ -35,7 +35,7 @@ use super::{
     trim::TrimProgress,
 };
 use crate::EventOutcome;
-use base::{LogId, Millis, Position, RecordId, locks::FairLock, planted, time::Clock};
+use base::{LogId, Millis, Position, RecordId, locks::FairLock, time::Clock};
 
 #[cfg(feature = "testing")]
 use super::options::Mutant;
@@ -55,8 +55,6 @@ pub(super) struct Engine {
     pub(super) crc_seed: CrcSeed,
     pub(super) salt: u64,
     pub(super) compresses_bodies: bool,
-    /// Format of new segments. It never falls, since compaction copies entries into them as they are.
-    pub(super) segment_format: u8,
     pub(super) sharing: Sharing,
     /// Held while a file beside the segments is written.
     pub(super) notes_file: Mutex<()>,
@@ -136,17 +134,8 @@ impl Engine {
         recovered: Recovered,
     ) -> Self {
         let now = clock.now();
-        let compresses_bodies = disk.properties().compresses_bodies;
-        let segment_format = if compresses_bodies {
-            format::COMPRESSED_FORMAT
-        } else if planted!(SegmentForgetsItsFormat) {
-            format::PLAIN_FORMAT
-        } else {
-            recovered.format
-        };
         let engine = Self {
-            compresses_bodies,
-            segment_format,
+            compresses_bodies: disk.properties().compresses_bodies,
             disk,
             clock,
             log_id: recovered.log,

@@ -13,7 +13,7 @@ use super::{
     stage::{EncodedGroup, StageResult},
 };
 use crate::{
-    AppendError,
+    AppendError, CompressedBody,
     fan_out::{Cursors, FanOutLog, StoredGroups, VolumeReservation},
 };
 use base::{Event, Group, IngestorUid, Millis, Position, QueueId, RecordId, locks::FairGuard};
@@ -55,11 +55,12 @@ impl WalFanOut {
     async fn append_in_order(
         &self,
         groups: &[Group],
+        compressed: &[CompressedBody],
         records: &mut Vec<Option<RecordId>>,
     ) -> Result<(), AppendError> {
         let (mut encoded, mut unencodable) = (Vec::new(), Ok(()));
         for group in groups {
-            match self.0.encode(group, None) {
+            match self.0.encode(group, compressed) {
                 Ok(group) => encoded.push(group),
                 Err(error) => {
                     unencodable = Err(error);
@@ -105,10 +106,15 @@ fn closing() -> io::Error {
 }
 
 impl FanOutLog for WalFanOut {
-    fn append_groups<'a>(&'a self, groups: &'a [Group]) -> BoxFuture<'a, StoredGroups> {
+    fn append_groups<'a>(
+        &'a self,
+        groups: &'a [Group],
+        compressed: &'a [CompressedBody],
+    ) -> BoxFuture<'a, StoredGroups> {
         Box::pin(async move {
             let mut records = Vec::new();
-            let refusal = self.append_in_order(groups, &mut records).await.err();
+            let appending = self.append_in_order(groups, compressed, &mut records);
+            let refusal = appending.await.err();
             StoredGroups { records, refusal }
         })
     }

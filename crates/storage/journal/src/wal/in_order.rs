@@ -22,7 +22,7 @@ impl Engine {
         self: &Arc<Self>,
         groups: &[Group],
     ) -> BoxFuture<'static, Vec<Result<Appended, AppendError>>> {
-        let encoded: Vec<_> = groups.iter().map(|it| self.encode(it, None)).collect();
+        let encoded: Vec<_> = groups.iter().map(|it| self.encode(it, &[])).collect();
         let engine = Arc::clone(self);
         async move { engine.write_runs(&encoded).await }.boxed()
     }

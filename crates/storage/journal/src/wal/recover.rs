@@ -10,8 +10,8 @@ use tracing::{info, warn};
 use super::{
     disk::{Disk, DiskFile},
     format::{
-        self, COMPRESSED_FORMAT, CrcSeed, FORMATS, PLAIN_FORMAT, SEGMENT_HEADER_LEN, SegmentEnd,
-        SegmentHeader, SegmentId,
+        self, COMPRESSED_FORMAT, CrcSeed, FORMATS, SEGMENT_HEADER_LEN, SegmentEnd, SegmentHeader,
+        SegmentId,
     },
     index::{Index, Segment, to_u64},
     options::Options,
@@ -59,8 +59,6 @@ pub(super) struct Recovered {
     pub(super) index: Index,
     pub(super) log: LogId,
     pub(super) salt: u64,
-    /// Format of the newest segment. No older one has a higher format.
-    pub(super) format: u8,
     pub(super) next_position: u64,
     pub(super) next_segment: SegmentId,
     /// Where the newest segment ends; `None` if there was no segment.
@@ -168,7 +166,6 @@ pub(super) fn recover(
         index: reader.index,
         log: newest.log,
         salt: newest.salt,
-        format: newest.format,
         next_position: reader.next_position,
         next_segment,
         previous_end,
@@ -251,7 +248,6 @@ fn recover_empty(
         index,
         log,
         salt,
-        format: PLAIN_FORMAT,
         next_position: 1,
         next_segment,
         previous_end: None,

@@ -61,7 +61,7 @@ impl Engine {
             });
         let (snapshot, entry_count, next_position) = self.encode_snapshot();
         let header = SegmentHeader {
-            format: self.segment_format,
+            format: format::COMPRESSED_FORMAT,
             log: self.log_id,
             salt: self.salt,
             id,

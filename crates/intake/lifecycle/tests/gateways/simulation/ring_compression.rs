@@ -1,19 +1,25 @@
-//! Hands bodies over in a ring in which some journals compress, and one doesn't.
+//! Hands bodies over in a ring in which some journals compress, and others don't.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use tokio::time::sleep;
 
 use super::{
     Verdict,
     cluster::{BANK, HOOK},
+    cost::with_fleet_of,
     fleet::Fleet,
+    payloads::stored_payloads_in,
     pod::PODS,
     traffic::ServiceState,
 };
 use base::{mistakes::Mistakes, testing::simulation::with_mistakes};
-use config::Config;
-use journal::mistakes::Mistake::{BodyHasWrongLength, CarriedBodyLosesItsFlag};
+use config::{Config, StoreCompression};
+use futures::future::join_all;
+use journal::{
+    mistakes::Mistake::{BodyHasWrongLength, CarriedBodyLosesItsFlag},
+    wal::compressed_bodies_in,
+};
 
 /// Large enough to be compressed, and small enough for a batch.
 const BODY_BYTES: usize = 10_000;
@@ -78,4 +84,34 @@ fn a_carried_body_that_is_stored_as_plain_is_found() {
 #[test]
 fn a_body_with_a_wrong_length_is_found() {
     play(&[&BodyHasWrongLength]).unwrap_err();
+}
+
+#[test]
+fn a_store_without_compression_gets_plain_bodies_from_the_ring_and_from_local_journals() {
+    const IN_EACH_PHASE: usize = 12;
+    let mut config = Config::default();
+    config.store.compression = StoreCompression::Off;
+    with_fleet_of(config, async |fleet| {
+        let send = |it: usize| fleet.send(fleet.pod(it % PODS), (BANK, HOOK), BODY_BYTES);
+        fleet.set_services(ServiceState::Down);
+        for is_store_down in [false, true, false] {
+            fleet.set_store_down(is_store_down);
+            join_all((0..IN_EACH_PHASE).map(send)).await;
+            if is_store_down {
+                let disk = &fleet.pod(0).volume.journal;
+                let mut contents = disk.files().into_iter().map(|(it, _)| disk.contents(&it));
+                assert!(contents.any(|it| !compressed_bodies_in(&it).is_empty()));
+            }
+        }
+        // The local journals' events move into the store meanwhile.
+        sleep(Duration::from_mins(2)).await;
+
+        let keys = fleet.world().keys.lock().clone();
+        let mut stored = BTreeSet::new();
+        for (name, bytes) in fleet.world().store.decrypted(&keys).await.unwrap() {
+            assert!(compressed_bodies_in(&bytes).is_empty(), "{name}");
+            stored.extend(stored_payloads_in(&bytes));
+        }
+        assert_eq!(stored, BTreeSet::from_iter(0..3 * IN_EACH_PHASE));
+    });
 }

@@ -1,4 +1,4 @@
-//! Keeps a body together with its compression, so that one gateway can compress what the journal of another stores.
+//! Keeps a body together with its compression, so that it is compressed once for other gateways and for subscribers.
 
 use bytes::Bytes;
 
@@ -31,6 +31,17 @@ impl CompressedBody {
             plain: decompress(&lz4, saved_bytes)?,
             stored: StoredBody {
                 bytes: lz4,
+                saved_bytes,
+            },
+        })
+    }
+
+    /// Pairs the body of an entry with what it was decompressed to. `None`: the entry has it plain.
+    pub(super) fn of_entry(plain: &Bytes, stored: &[u8], saved_bytes: u32) -> Option<Self> {
+        (saved_bytes > 0).then(|| Self {
+            plain: plain.clone(),
+            stored: StoredBody {
+                bytes: Bytes::copy_from_slice(stored),
                 saved_bytes,
             },
         })

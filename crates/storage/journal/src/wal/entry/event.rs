@@ -1,6 +1,7 @@
 use bytes::Bytes;
 
 use super::{
+    CompressedBody,
     body::{StoredBody, decompress},
     fields::{FieldReader, put_count, put_prefixed, put_u32, put_u64},
     put_dead_letter_id, read_dead_letter_id,
@@ -241,6 +242,15 @@ impl StoredEvent {
     pub fn encode(event: Event) -> Self {
         let payload = encode_event(&event, &StoredBody::plain(&event.body)).into();
         Self { event, payload }
+    }
+
+    /// Returns the event, and the compression of its body if the entry has one.
+    #[must_use]
+    pub fn into_event_and_compression(self) -> (Event, Option<CompressedBody>) {
+        let compressed = EventParts::parse(&self.payload).and_then(|parts| {
+            CompressedBody::of_entry(&self.event.body, parts.body, parts.head.saved_bytes)
+        });
+        (self.event, compressed)
     }
 
     /// Replaces the payload, as a faulty writer would: its checksum will be right.

@@ -158,16 +158,16 @@ impl Engine {
         }
     }
 
-    /// Copies that share their body also share its compression, which is `compressed` if that is of the same bytes.
+    /// Copies that share their body also share its compression, which comes from `compressed` if that has it.
     pub(in crate::wal) fn encode(
         &self,
         group: &Group,
-        compressed: Option<&CompressedBody>,
+        compressed: &[CompressedBody],
     ) -> Result<EncodedGroup, AppendError> {
         let (may_replay_again, max_bytes) = (true, self.options.record_bytes);
         let stored_body = |event: &Event| {
-            let usable = compressed.filter(|_| self.compresses_body_of(event));
-            let ready = usable.and_then(|it| it.stored_for(&event.body));
+            let ready = compressed.iter().find_map(|it| it.stored_for(&event.body));
+            let ready = ready.filter(|_| self.compresses_body_of(event));
             ready.unwrap_or_else(|| self.stored_body(event))
         };
         let mut previous = None;

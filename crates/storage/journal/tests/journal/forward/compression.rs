@@ -4,11 +4,11 @@ use bytes::Bytes;
 use zen_fabric_journal::{
     CompressedBody, StoredEvent,
     port::{Endpoints as _, Letters as _, Log as _},
-    wal::history::Codec,
+    wal::{compressed_bodies_in, history::Codec},
 };
 
 use super::{append_group, *};
-use base::Group;
+use base::{Group, disk::Disk as _};
 
 const PLAIN_BYTES: usize = 100_000;
 
@@ -67,13 +67,76 @@ fn copies_are_compressed_and_the_record_for_cores_is_not() {
     assert_eq!(bodies(&reopened(&disk, false).1), [plain(PLAIN_BYTES)]);
 }
 
+/// Returns how often the files have this block of LZ4.
+fn count_blocks(disk: &SimDisk, compressed: &CompressedBody) -> usize {
+    let stored = all_bytes(disk);
+    let windows = stored.windows(compressed.lz4().len());
+    windows.filter(|it| *it == &compressed.lz4()[..]).count()
+}
+
+fn all_bytes(disk: &SimDisk) -> Vec<u8> {
+    let files = disk.files().into_iter();
+    files.flat_map(|(name, _)| disk.contents(&name)).collect()
+}
+
+#[tokio::test]
+async fn a_local_volume_has_bodies_from_2_to_128_kib_compressed() {
+    let dir = tempfile::tempdir().unwrap();
+    let wal = Wal::open(dir.path(), options(), Arc::new(clock())).unwrap();
+    for id in ids() {
+        wal.put_spec(&id, Arc::clone(&id.0)).await.unwrap();
+    }
+    for (number, bytes) in (0..).zip([2_047, 2_048, 131_072, 131_073]) {
+        let ([copy, _], own) = group(number, bytes);
+        accepted(append_group(&wal, &[copy], &own).await);
+    }
+    wal.close().await;
+    let files = std::fs::read_dir(dir.path()).unwrap();
+    let contents = files.map(|it| std::fs::read(it.unwrap().path()).unwrap());
+    let bodies = contents.flat_map(|it| compressed_bodies_in(&it));
+    let sizes = BTreeSet::from_iter(bodies.map(|it| it.len()));
+    assert_eq!(sizes, [2_048, 131_072].into());
+}
+
 #[test]
-fn a_disk_that_does_not_ask_for_it_keeps_format_1() {
+fn a_disk_that_does_not_ask_for_it_keeps_bodies_plain() {
     let disk = SimDisk::new(1);
     let journal = Stepped::open(&disk, options());
     accepted(journal.append(1, PLAIN_BYTES));
     assert!(stored_bytes(&journal, &queue()) > PLAIN_BYTES);
-    assert_eq!(segment_formats(&disk), [1].into());
+    assert!(compressed_bodies_in(&all_bytes(&disk)).is_empty());
+}
+
+/// Gives all segments the header that 0.7.0 writes on a local volume.
+fn lower_to_format_1(disk: &SimDisk) {
+    for (name, _) in disk.files() {
+        if name.ends_with(".segment") {
+            let mut header = disk.contents(&name)[..60].to_vec();
+            header[7] = 1;
+            header.extend(crc32c::crc32c(&header).to_le_bytes());
+            let file = disk.open(&name).unwrap();
+            file.write_at(0, &header).unwrap();
+            file.sync().unwrap();
+        }
+    }
+}
+
+#[test]
+fn a_journal_of_format_1_goes_on_in_segments_of_format_2() {
+    let disk = SimDisk::new(1);
+    accepted(Stepped::open(&disk, options()).append(1, 3_000));
+    lower_to_format_1(&disk);
+    let (disk, journal) = reopened(&disk, true);
+    accepted(journal.append(2, 4_000));
+    assert_eq!(segment_formats(&disk), [1, 2].into());
+    for contents in disk.files().iter().map(|(name, _)| disk.contents(name)) {
+        assert!(compressed_bodies_in(&contents).is_empty() || contents[7] == 2);
+    }
+    assert_eq!(bodies(&journal), [3_000, 4_000].map(plain));
+
+    journal.drive(journal.wal.compact());
+    assert_eq!(segment_formats(&disk), [2].into());
+    assert_eq!(bodies(&reopened(&disk, true).1), [3_000, 4_000].map(plain));
 }
 
 #[test]
@@ -134,14 +197,30 @@ fn a_body_that_comes_compressed_is_stored_as_it_is_if_the_journal_compresses() {
         assert_eq!(journal.wal.compresses_bodies(), compresses);
         append_beside(&journal, compressed.plain(), &compressed);
 
-        let files = disk.files().into_iter();
-        let stored = Vec::from_iter(files.flat_map(|(name, _)| disk.contents(&name)));
-        let windows = stored.windows(compressed.lz4().len());
-        let blocks = windows.filter(|it| *it == &compressed.lz4()[..]).count();
-        assert_eq!(blocks, expected_blocks);
+        assert_eq!(count_blocks(&disk, &compressed), expected_blocks);
         assert!(stored_bytes(&journal, &ids()[0]) > PLAIN_BYTES);
         assert_eq!(bodies(&reopened(&disk, false).1), [plain(PLAIN_BYTES)]);
     }
+}
+
+#[test]
+fn a_subscriber_gets_the_compression_that_the_publishers_queue_has() {
+    let (disk, unusual) = (compressing(), unusually_compressed());
+    let journal = Stepped::open(&disk, options());
+    append_beside(&journal, unusual.plain(), &unusual);
+    let positions = journal.positions(&queue());
+    let read = journal.drive(journal.queues.read(&queue(), &positions));
+    let stored = read.unwrap().remove(0).unwrap();
+    let (event, compressed) = stored.into_event_and_compression();
+    assert_eq!(compressed.as_ref(), Some(&unusual));
+
+    let ([mut copy, _], own) = group(2, 0);
+    copy.body = event.body;
+    let (log, groups) = (journal.queues.fan_out(), [Group::new(vec![copy], own)]);
+    let stored = journal.drive(log.append_groups(&groups, compressed.as_slice()));
+    assert_eq!(stored.refusal, None);
+    assert_eq!(count_blocks(&disk, &unusual), 3);
+    assert_eq!(bodies(&journal), [PLAIN_BYTES; 2].map(plain));
 }
 
 #[test]
@@ -244,12 +323,10 @@ fn an_erasure_drops_an_entry_of_the_history_that_cannot_be_decoded() {
 /// A build for format 1 would deliver the compressed bytes.
 #[test]
 fn no_segment_of_format_1_gets_a_compressed_body() {
-    assert_holds(&[&Mistake::SegmentForgetsItsFormat], || {
-        let disk = compressing();
-        accepted(Stepped::open(&disk, options()).append(1, 5_000));
-        let (disk, journal) = reopened(&disk, false);
-        journal.drive(journal.wal.compact());
-        assert_eq!(bodies(&journal), [plain(5_000)]);
-        segment_formats(&disk) == [2].into()
-    });
+    let disk = compressing();
+    accepted(Stepped::open(&disk, options()).append(1, 5_000));
+    let (disk, journal) = reopened(&disk, false);
+    journal.drive(journal.wal.compact());
+    assert_eq!(bodies(&journal), [plain(5_000)]);
+    assert_eq!(segment_formats(&disk), [2].into());
 }
