@@ -149,10 +149,11 @@ impl Volume {
         id: &CheckpointId,
         checkpoint: &Checkpoint,
     ) -> Result<(), Fault> {
-        let name = self.data.checkpoint(id);
+        let (name, keys) = (self.data.checkpoint(id), self.context.keys());
+        // The JSON has only names and lengths of files, and random ids and fingerprints of blocks.
         let object = serde_json::to_vec(checkpoint)
             .map_err(|error| error.to_string())
-            .and_then(|json| self.context.keys().encrypt(&name, &json, self.encoding))
+            .and_then(|json| keys.encrypt_eventless(&name, &json, self.encoding))
             .map_err(Fault::Failed)?;
         self.upload_under_lease(&name, &object).await;
         Ok(())
@@ -322,7 +323,7 @@ impl Volume {
             key_id: keys.current_id(),
             stored_bytes: None,
         };
-        let object = keys.encrypt(&self.data.block(&block), plain, self.encoding);
+        let object = keys.encrypt(&self.data.block(&block), plain);
         let object = object.map_err(Fault::Failed)?;
         block.stored_bytes = Some(object.len() as u64);
         Ok((block, object))

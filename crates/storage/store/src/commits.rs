@@ -14,7 +14,6 @@ use tokio::sync::oneshot;
 use crate::{
     checkpoint::Snapshot,
     client::Written,
-    compression::Encoding,
     context::blocking,
     format::FileChange,
     keys::Plaintext,
@@ -31,8 +30,8 @@ const MAX_WAITING_BYTES: usize = 32 << 20;
 /// Two such buffers take turns, so a busy journal keeps at most as much as it needs while the store is down.
 const MAX_SPARE_BYTES: usize = MAX_WAITING_BYTES;
 
-/// Size from which a commit is compressed on another thread. A smaller one takes less time than the change of threads.
-const LARGE_COMMIT_BYTES: usize = 32 << 10;
+/// Size from which a commit is encrypted on another thread. A smaller one takes less time than the change of threads.
+const LARGE_COMMIT_BYTES: usize = 1 << 20;
 
 /// The changes that wait for a commit, and how far the commits have come. Changes are counted from the takeover.
 #[derive(Default)]
@@ -271,9 +270,8 @@ impl Volume {
 
     async fn encrypt(&self, name: String, encoded: Plaintext) -> Result<Bytes, Fault> {
         let context = Arc::clone(&self.context);
-        let encoding = self.encoding;
-        let takes_long = encoding == Encoding::Lz4 && encoded.len() >= LARGE_COMMIT_BYTES;
-        let encrypt = move || context.keys().encrypt_in_place(&name, encoded, encoding);
+        let takes_long = encoded.len() >= LARGE_COMMIT_BYTES;
+        let encrypt = move || context.keys().encrypt_in_place(&name, encoded);
         let encrypted = if takes_long {
             blocking(encrypt).await
         } else {

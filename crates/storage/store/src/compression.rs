@@ -1,23 +1,22 @@
-//! Compresses the content of objects before it is encrypted. It does no I/O.
+//! Packs the content of objects before it is encrypted, and unpacks it. It does no I/O.
 //!
 //! ```text
 //!  data │ plain length (4 bytes) │ codec (1)
 //! ```
 //!
 //! The two fields come last, so that content which doesn't shrink needs no copy.
+//!
+//! No compressor may search content that has events: the object's size would tell whether one event resembles another.
 
 use bytes::{Bytes, BytesMut};
 
-use crate::{
-    objects::MAX_OBJECT_BYTES,
-    scratch::{SCRATCH, Scratch},
-};
+use crate::objects::MAX_OBJECT_BYTES;
 
 const RAW: u8 = 0;
 const LZ4: u8 = 1;
 pub(crate) const TRAILER_BYTES: usize = 5;
 
-/// Says how a holder writes objects. It reads both.
+/// Says whether a holder compresses bodies and checkpoints. It reads both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
     Uncompressed,
@@ -32,19 +31,14 @@ impl Encoding {
             Self::Uncompressed
         }
     }
+}
 
-    /// Returns the compressed content, with its trailer. `None`: the content stays raw.
-    pub(crate) fn compress(self, plain: &[u8]) -> Option<Scratch<'static>> {
-        if self != Self::Lz4 {
-            return None;
-        }
-        let max_len = lz4_flex::block::get_maximum_output_size(plain.len());
-        let mut out = SCRATCH.lend(max_len + TRAILER_BYTES);
-        let len = lz4_flex::block::compress_into(plain, out.bytes_mut()).ok()?;
-        out.truncate(len + TRAILER_BYTES);
-        *out.bytes_mut().last_chunk_mut::<TRAILER_BYTES>()? = trailer(plain.len(), LZ4);
-        (len < plain.len()).then_some(out)
-    }
+/// Returns all of `plain` as one block of LZ4, with its trailer. `None`: it doesn't shrink.
+pub(crate) fn compress_whole(plain: &[u8]) -> Option<Vec<u8>> {
+    let mut out = lz4_flex::block::compress(plain);
+    let shrinks = out.len() < plain.len();
+    out.extend_from_slice(&trailer(plain.len(), LZ4));
+    shrinks.then_some(out)
 }
 
 /// Ends raw content of `plain_len` bytes, with which `out` ends.

@@ -20,7 +20,7 @@ pub struct Settings {
     pub caches: CacheFolders,
     /// Least time between the starts of two commits of one journal.
     pub interval: Duration,
-    /// False if objects and bodies are stored uncompressed.
+    /// False if bodies, commits and checkpoints are stored uncompressed.
     pub compresses: bool,
     /// Bytes into which the local journal and all stored ones must fit for one more to be adopted.
     pub total_bytes: u64,

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::{
-    compression::{Encoding, Packed, TRAILER_BYTES, end_raw},
+    compression::{Encoding, Packed, TRAILER_BYTES, compress_whole, end_raw},
     older_formats::FRAMING_1,
 };
 use base::text::hex;
@@ -85,17 +85,7 @@ impl Plaintext {
         (buffer.capacity() <= max_bytes).then_some(Self(buffer))
     }
 
-    fn into_packed(mut self, encoding: Encoding) -> Vec<u8> {
-        let content = self.0.get(HEADER_BYTES..).unwrap_or_default();
-        let Some(compressed) = encoding.compress(content) else {
-            return self.into_raw();
-        };
-        self.0.truncate(HEADER_BYTES);
-        self.0.extend_from_slice(compressed.bytes());
-        self.0
-    }
-
-    fn into_raw(mut self) -> Vec<u8> {
+    fn into_packed(mut self) -> Vec<u8> {
         let len = self.len();
         end_raw(&mut self.0, len);
         self.0
@@ -194,29 +184,31 @@ impl Keys {
         self.all().any(|key| hex(&key.id) == id)
     }
 
-    /// Encrypts the content of the object `name`. Under another name it can't be decrypted.
-    pub(crate) fn encrypt(
+    /// Encrypts the content of the object `name`, uncompressed. Under another name it can't be decrypted.
+    pub(crate) fn encrypt(&self, name: &str, plain: &[u8]) -> Result<Bytes, String> {
+        self.encrypt_in_place(name, Plaintext::copy_of(plain))
+    }
+
+    /// Like [`Keys::encrypt`], but the object takes over the memory of `plain`.
+    pub(crate) fn encrypt_in_place(&self, name: &str, plain: Plaintext) -> Result<Bytes, String> {
+        self.first.encrypt(name, plain.into_packed(), FRAMING)
+    }
+
+    /// Like [`Keys::encrypt`], but may compress the content as a whole. So that must have nothing of any event.
+    pub(crate) fn encrypt_eventless(
         &self,
         name: &str,
         plain: &[u8],
         encoding: Encoding,
     ) -> Result<Bytes, String> {
-        let content = match encoding.compress(plain) {
-            Some(compressed) => Plaintext::copy_of(compressed.bytes()).0,
-            None => Plaintext::copy_of(plain).into_raw(),
+        let compressed = match encoding {
+            Encoding::Lz4 => compress_whole(plain),
+            Encoding::Uncompressed => None,
         };
-        self.first.encrypt(name, content, FRAMING)
-    }
-
-    /// Like [`Keys::encrypt`], but the object takes over the memory of `plain`.
-    pub(crate) fn encrypt_in_place(
-        &self,
-        name: &str,
-        plain: Plaintext,
-        encoding: Encoding,
-    ) -> Result<Bytes, String> {
-        let content = plain.into_packed(encoding);
-        self.first.encrypt(name, content, FRAMING)
+        match compressed {
+            Some(content) => self.encrypt_as_it_is(name, &content, FRAMING),
+            None => self.encrypt(name, plain),
+        }
     }
 
     /// Like [`Keys::encrypt`], for content that has the layout of its `framing` already.

@@ -14,7 +14,6 @@ use tracing::warn;
 use crate::{
     Settings, StartError,
     client::{Client, Written},
-    compression::Encoding,
     context::{Context, random_id},
     format::DataFolder,
     head::SILENCE,
@@ -137,10 +136,7 @@ impl Context {
         let (name, bytes) = (self.probe_name(data), self.sizes.block_bytes);
         let zeros = vec![0; usize::try_from(bytes).unwrap_or_default()];
         // Encrypted, so that nothing on the way can compress it.
-        let object = self
-            .keys()
-            .encrypt(&name, &zeros, Encoding::Uncompressed)
-            .unwrap_or_default();
+        let object = self.keys().encrypt(&name, &zeros).unwrap_or_default();
         drop(zeros);
         let size_problem = &self.upload_probe.size_problem;
         let Err(failure) = self.client.try_overwrite(&name, object).await else {

@@ -96,7 +96,7 @@ impl Context {
         if found.bytes.len() as u64 == bytes {
             return true;
         }
-        // A holder that compresses differently may have uploaded it again.
+        // It may have been uploaded again, with or without the compression that blocks of 0.7.0 have.
         let plain = self.keys().decrypt_block(name, found.bytes, len);
         plain.is_ok_and(|it| block.fingerprint.matches(&it)) && !planted!(OtherSizeMeansMissing)
     }

@@ -1,4 +1,4 @@
-//! Lends the memory in which commits and blocks are read, compressed and decompressed.
+//! Lends the memory in which blocks are read and decompressed.
 //!
 //! The allocator returns freed memory to the kernel within milliseconds, so a new buffer would cost a page fault for
 //! each of its pages, and be zeroed twice.
@@ -7,16 +7,15 @@ use std::mem;
 
 use parking_lot::{Condvar, Mutex};
 
-/// Most bytes that the process keeps: enough for a commit of 19 MiB beside two blocks. Larger commits are rare, even at
-/// the limit of two CPUs.
-const MAX_KEPT_BYTES: usize = 48 << 20;
+/// Most bytes that the process keeps: enough for the blocks that are lent at once, with their headroom.
+const MAX_KEPT_BYTES: usize = 10 << 20;
 
-/// Number of blocks that are lent at once. With their compressed forms they take 21 MiB, which the pool can keep.
+/// Number of blocks that are lent at once.
 const MAX_LENT_BLOCKS: usize = 2;
 
 pub(crate) static SCRATCH: ScratchPool = ScratchPool::new(MAX_KEPT_BYTES);
 
-/// A missing buffer is allocated, so a commit never waits. Blocks come many at once, and take turns.
+/// A missing buffer is allocated. Blocks come many at once, and take turns.
 pub(crate) struct ScratchPool {
     /// Sorted by length.
     buffers: Mutex<Vec<Vec<u8>>>,
@@ -30,7 +29,6 @@ pub(crate) struct Scratch<'a> {
     pool: &'a ScratchPool,
     buffer: Vec<u8>,
     len: usize,
-    is_block: bool,
 }
 
 impl ScratchPool {
@@ -44,18 +42,9 @@ impl ScratchPool {
     }
 
     /// Returns `len` bytes that may have the content of an earlier use, so the caller must read only what it has written.
-    pub(crate) fn lend(&self, len: usize) -> Scratch<'_> {
-        let kept = self.take_nearest(len).filter(|it| it.len() >= len);
-        Scratch {
-            pool: self,
-            buffer: kept.unwrap_or_else(|| vec![0; with_headroom(len)]),
-            len,
-            is_block: false,
-        }
-    }
-
-    /// Like [`ScratchPool::lend`], but waits while [`MAX_LENT_BLOCKS`] are lent. Until the caller returns the buffer, it
-    /// must not wait for a request, a sync, a file's lock or another block.
+    ///
+    /// It waits while [`MAX_LENT_BLOCKS`] are lent. Until the caller returns the buffer, it must not wait for a request, a
+    /// sync, a file's lock or another block.
     pub(crate) fn lend_block(&self, len: usize) -> Scratch<'_> {
         let mut lent_blocks = self.lent_blocks.lock();
         while *lent_blocks >= MAX_LENT_BLOCKS {
@@ -63,9 +52,12 @@ impl ScratchPool {
         }
         *lent_blocks += 1;
         drop(lent_blocks);
-        let mut scratch = self.lend(len);
-        scratch.is_block = true;
-        scratch
+        let kept = self.take_nearest(len).filter(|it| it.len() >= len);
+        Scratch {
+            pool: self,
+            buffer: kept.unwrap_or_else(|| vec![0; with_headroom(len)]),
+            len,
+        }
     }
 
     /// Removes the smallest buffer with `len` bytes, or else the largest, whose place a new one takes.
@@ -79,7 +71,7 @@ impl ScratchPool {
         Some(buffers.remove(index.min(last)))
     }
 
-    /// Above the limit, the largest buffer is freed. That of one huge commit would otherwise keep all others out for good.
+    /// Above the limit, the largest buffer is freed. A huge one would otherwise keep all others out for good.
     fn keep(&self, buffer: Vec<u8>) {
         let mut buffers = self.buffers.lock();
         buffers.push(buffer);
@@ -90,7 +82,7 @@ impl ScratchPool {
     }
 }
 
-/// Returns the size of a new buffer for `len` bytes. Commits differ in size, so without a quarter more, each that is a
+/// Returns the size of a new buffer for `len` bytes. Blocks differ in size, so without a quarter more, each that is a
 /// little larger than all before would replace the buffer.
 const fn with_headroom(len: usize) -> usize {
     len + len / 4
@@ -104,19 +96,13 @@ impl Scratch<'_> {
     pub(crate) fn bytes_mut(&mut self) -> &mut [u8] {
         self.buffer.get_mut(..self.len).unwrap_or_default()
     }
-
-    pub(crate) fn truncate(&mut self, len: usize) {
-        self.len = self.len.min(len);
-    }
 }
 
 impl Drop for Scratch<'_> {
     fn drop(&mut self) {
         self.pool.keep(mem::take(&mut self.buffer));
-        if self.is_block {
-            *self.pool.lent_blocks.lock() -= 1;
-            self.pool.block_returned.notify_one();
-        }
+        *self.pool.lent_blocks.lock() -= 1;
+        self.pool.block_returned.notify_one();
     }
 }
 
@@ -134,32 +120,31 @@ mod tests {
         for len in [40_u8, 10, 20] {
             pool.keep(vec![len; usize::from(len)]);
         }
-        assert_eq!(pool.lend(15).bytes(), [20; 15]);
+        assert_eq!(pool.lend_block(15).bytes(), [20; 15]);
         assert_eq!(kept(&pool), [10, 20, 40]);
     }
 
     #[test]
     fn buffers_grow_only_within_the_limit() {
         let pool = ScratchPool::new(100);
-        drop(pool.lend(10));
-        drop((pool.lend(60), pool.lend(40)));
+        drop(pool.lend_block(10));
+        drop((pool.lend_block(60), pool.lend_block(40)));
         assert_eq!(kept(&pool), [50]);
-        assert_eq!(pool.lend(90).bytes().len(), 90);
+        assert_eq!(pool.lend_block(90).bytes().len(), 90);
         assert_eq!(kept(&pool), [50]);
     }
 
     #[test]
-    fn a_slightly_larger_commit_reuses_the_buffer() {
+    fn a_slightly_larger_block_reuses_the_buffer() {
         let pool = ScratchPool::new(100);
-        pool.lend(40).bytes_mut().fill(7);
-        assert_eq!(pool.lend(50).bytes()[..40], [7; 40]);
+        pool.lend_block(40).bytes_mut().fill(7);
+        assert_eq!(pool.lend_block(50).bytes()[..40], [7; 40]);
     }
 
     #[test]
-    fn blocks_wait_for_two_buffers_and_commits_do_not() {
+    fn blocks_wait_for_two_buffers() {
         let pool = ScratchPool::new(1_000);
         let both = (pool.lend_block(10), pool.lend_block(10));
-        let commit = pool.lend(30);
         std::thread::scope(|scope| {
             for _ in 0..8 {
                 scope.spawn(|| {
@@ -169,7 +154,6 @@ mod tests {
             }
             drop(both);
         });
-        drop(commit);
-        assert_eq!(kept(&pool), [10, 10, 30].map(with_headroom));
+        assert_eq!(kept(&pool), [10, 10].map(with_headroom));
     }
 }

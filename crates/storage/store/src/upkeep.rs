@@ -141,7 +141,7 @@ impl Volume {
         if older_formats::is_of_format_1(block) {
             return older_formats::encrypt_lost_block(&keys, &name, plain);
         }
-        keys.encrypt(&name, plain, self.encoding)
+        keys.encrypt(&name, plain)
     }
 
     fn needs_block(&self, placed: &PlacedBlock) -> bool {

@@ -16,7 +16,7 @@ use super::{
     wal::{Machine, read},
 };
 use crate::{
-    compression::{Encoding, Packed},
+    compression::{Encoding, Packed, compress_whole},
     format::{BLOCK_BYTES, FileChange, StoredBlock},
     head::{DiskSpace, lack_of_room},
     keys::{Keys, Plaintext},
@@ -90,7 +90,7 @@ fn the_sample_of_format_1_is_restored() {
 #[test]
 fn an_object_opens_only_whole_under_its_name_and_with_its_key() {
     for encoding in [Encoding::Uncompressed, Encoding::Lz4] {
-        assert_sealed(|keys, name, plain| keys.encrypt(name, plain, encoding));
+        assert_sealed(|keys, name, plain| keys.encrypt_eventless(name, plain, encoding));
     }
     assert_sealed(encrypt_lost_block);
 }
@@ -113,7 +113,7 @@ fn blocks_of_both_formats_keep_their_json_and_recognize_their_content() {
 fn only_content_that_shrinks_is_compressed() {
     let keys = Keys::parse(KEY).unwrap();
     let size = |plain: &[u8], encoding| {
-        let object = keys.encrypt("data/a", plain, encoding).unwrap();
+        let object = keys.encrypt_eventless("data/a", plain, encoding).unwrap();
         assert_eq!(keys.decrypt("data/a", object.clone()).unwrap(), plain);
         keys.decrypt_block("data/a", object.clone(), 999)
             .unwrap_err();
@@ -132,9 +132,7 @@ fn a_commit_in_reused_memory_has_nothing_of_earlier_ones() {
     let mut first_address = None;
     for content in [vec![7_u8; 100_000], Vec::from_iter(0..=255), vec![8; 1_000]] {
         plain.append(|it| it.extend_from_slice(&content));
-        let object = keys
-            .encrypt_in_place("data/a", plain, Encoding::Lz4)
-            .unwrap();
+        let object = keys.encrypt_in_place("data/a", plain).unwrap();
         assert_eq!(keys.decrypt("data/a", object.clone()).unwrap(), content);
         assert_eq!(
             *first_address.get_or_insert(object.as_ptr()),
@@ -146,11 +144,7 @@ fn a_commit_in_reused_memory_has_nothing_of_earlier_ones() {
 
 #[test]
 fn content_is_decompressed_only_to_its_stated_length() {
-    let mut content = Encoding::Lz4
-        .compress(&[7; 1_000])
-        .unwrap()
-        .bytes()
-        .to_vec();
+    let mut content = compress_whole(&[7; 1_000]).unwrap();
     let at = content.len() - 5;
     for length in [999, 1_000, 1_001, u32::MAX] {
         content[at..at + 4].copy_from_slice(&length.to_le_bytes());

@@ -9,7 +9,7 @@ use super::{
     fleet::{Fleet, Pod, RandomJournal},
     scenes::{empty, fleet_of},
 };
-use crate::{compression::Encoding, keys::Keys};
+use crate::keys::Keys;
 
 const PATH: &str = "history/kept";
 
@@ -149,10 +149,7 @@ async fn a_block_with_other_content_keeps_its_key_and_holds_up_no_other() {
     let (store, name) = (&fleet.store, first_block(&pod));
     let original = store.read(&name).unwrap();
     let old_keys = Keys::parse(KEY).unwrap();
-    store.write(
-        &name,
-        old_keys.encrypt(&name, &[99; 256], Encoding::Lz4).unwrap(),
-    );
+    store.write(&name, old_keys.encrypt(&name, &[99; 256]).unwrap());
     fleet.run_for(120).await.unwrap();
 
     let status = pod.keeper.status();

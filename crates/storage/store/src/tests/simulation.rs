@@ -138,14 +138,14 @@ impl History {
         require(fleet.takeovers() == takeovers + 2, "a journal wanders")
     }
 
-    /// An earlier holder with other settings has uploaded each block again.
+    /// An earlier holder has uploaded each block again, compressed as in 0.7.0.
     async fn recompression(&self) -> Verdict {
         let store = &self.fleet.store;
         let keys = Keys::parse(KEY)?;
         for name in store.names_with("/block-") {
             if let Some(object) = store.read(&name) {
                 let plain = keys.decrypt(&name, object)?;
-                store.write(&name, keys.encrypt(&name, &plain, Encoding::Uncompressed)?);
+                store.write(&name, keys.encrypt_eventless(&name, &plain, Encoding::Lz4)?);
             }
         }
         self.fleet.ledger.lock().is_busy = true;
