@@ -51,6 +51,8 @@ pub struct Properties {
     pub keeps_order: bool,
     /// A journal may write id files: no release that would overlook them opens this disk.
     pub allows_id_files: bool,
+    /// A write costs less if its writer names the [`Repeat`]s in it.
+    pub omits_repeats: bool,
     /// A journal should compress bodies. Only a store whose compression is off keeps them plain.
     pub compresses_bodies: bool,
 }
@@ -61,8 +63,19 @@ impl Properties {
         has_costly_syncs: false,
         keeps_order: false,
         allows_id_files: false,
+        omits_repeats: false,
         compresses_bodies: true,
     };
+}
+
+/// Bytes of a write that equal earlier ones of it. Whoever sees the write's cost may learn that, so both must be of one event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Repeat {
+    /// Offset among the written bytes.
+    pub at: usize,
+    pub len: usize,
+    /// Number of bytes by which the original begins earlier.
+    pub distance: usize,
 }
 
 /// An open file.
@@ -73,6 +86,10 @@ impl Properties {
 pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     /// Writes all of `bytes` at `offset`; on an error any part may have been written.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
+    /// Like [`DiskFile::write_at`], with the repeats among `bytes` in their order. A false one changes nothing.
+    fn write_with_repeats(&self, offset: u64, bytes: &[u8], _repeats: &[Repeat]) -> io::Result<()> {
+        self.write_at(offset, bytes)
+    }
     /// Reads into `into` and returns the number of bytes, which falls short only at the end of the file.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize>;
     /// Makes all writes durable. After an error the unsynced bytes stay in doubt, even if a later sync succeeds.

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use base::planted;
+use base::{disk::Repeat, planted};
 use bytes::Bytes;
 use tokio::sync::oneshot;
 
@@ -101,10 +101,22 @@ impl Backlog {
 
 impl Volume {
     pub(crate) fn note(&self, backlog: &mut Backlog, path: &str, change: FileChange<'_>) {
+        self.note_with_repeats(backlog, path, change, &[]);
+    }
+
+    /// The `repeats` are those among the bytes of a write.
+    pub(crate) fn note_with_repeats(
+        &self,
+        backlog: &mut Backlog,
+        path: &str,
+        change: FileChange<'_>,
+        repeats: &[Repeat],
+    ) {
         if !backlog.is_recording {
             return;
         }
-        backlog.encoded.append(|commit| change.encode(path, commit));
+        let written = backlog.encoded.append(|it| change.encode_head(path, it));
+        backlog.encoded.append_with_repeats(written, repeats);
         backlog.noted_changes += 1;
         if backlog.oldest_at.is_none() {
             backlog.oldest_at = Some(self.context.now());

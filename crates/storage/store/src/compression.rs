@@ -8,15 +8,18 @@
 //!
 //! No compressor may search content that has events: the object's size would tell whether one event resembles another.
 
+mod sequences;
+
 use bytes::{Bytes, BytesMut};
 
+pub(crate) use self::sequences::Sequences;
 use crate::objects::MAX_OBJECT_BYTES;
 
 const RAW: u8 = 0;
 const LZ4: u8 = 1;
 pub(crate) const TRAILER_BYTES: usize = 5;
 
-/// Says whether a holder compresses bodies and checkpoints. It reads both.
+/// Says whether a holder compresses bodies and checkpoints, and leaves the repeats in commits out. It reads both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Encoding {
     Uncompressed,
@@ -39,11 +42,6 @@ pub(crate) fn compress_whole(plain: &[u8]) -> Option<Vec<u8>> {
     let shrinks = out.len() < plain.len();
     out.extend_from_slice(&trailer(plain.len(), LZ4));
     shrinks.then_some(out)
-}
-
-/// Ends raw content of `plain_len` bytes, with which `out` ends.
-pub(crate) fn end_raw(out: &mut Vec<u8>, plain_len: usize) {
-    out.extend_from_slice(&trailer(plain_len, RAW));
 }
 
 fn trailer(plain_len: usize, codec: u8) -> [u8; TRAILER_BYTES] {

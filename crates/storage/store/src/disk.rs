@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, io, ops::Range, sync::Arc};
 
-use base::disk::{Disk, DiskFile, Properties};
+use base::disk::{Disk, DiskFile, Properties, Repeat};
 
 use crate::{
     cache::Area,
@@ -88,6 +88,7 @@ impl Disk for StoredDisk {
             keeps_order: true,
             allows_id_files: true,
             compresses_bodies: self.volume.encoding == Encoding::Lz4,
+            omits_repeats: self.volume.encoding == Encoding::Lz4,
         }
     }
 }
@@ -100,13 +101,17 @@ struct StoredDiskFile {
 
 impl DiskFile for StoredDiskFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        self.write_with_repeats(offset, bytes, &[])
+    }
+
+    fn write_with_repeats(&self, offset: u64, bytes: &[u8], repeats: &[Repeat]) -> io::Result<()> {
         let (volume, meta) = (&self.disk.volume, &self.file.node.meta);
         volume.wait_for_room()?;
         if !meta.lock().layout.extends_end(offset) {
             let needed = meta.lock().layout.unchecked_for_write(offset, bytes.len());
             volume.load_blocking(&self.file, needed)?;
         }
-        volume.write(&self.file, offset, bytes)
+        volume.write(&self.file, offset, bytes, repeats)
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {

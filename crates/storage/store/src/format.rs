@@ -226,13 +226,20 @@ impl<'a> FileChange<'a> {
 
     /// Appends the change to a commit: the path, a byte for its kind, and its fields.
     pub(crate) fn encode(self, path: &str, commit: &mut Vec<u8>) {
+        let written = self.encode_head(path, commit);
+        commit.extend_from_slice(written);
+    }
+
+    /// Like [`FileChange::encode`], but returns the bytes of a write, which the caller must append.
+    pub(crate) fn encode_head(self, path: &str, commit: &mut Vec<u8>) -> &'a [u8] {
         put_bytes(commit, path.as_bytes());
         match self {
             Self::Create => commit.push(1),
             Self::Write { offset, bytes } => {
                 commit.push(2);
                 commit.extend_from_slice(&offset.to_le_bytes());
-                put_bytes(commit, bytes);
+                commit.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
+                return bytes;
             }
             Self::Truncate { length } => {
                 commit.push(3);
@@ -244,6 +251,7 @@ impl<'a> FileChange<'a> {
             }
             Self::Remove => commit.push(5),
         }
+        &[]
     }
 
     /// Returns the changes of a commit in their order, each with its path. `None`: it isn't a commit.

@@ -15,10 +15,10 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::{
-    compression::{Encoding, Packed, TRAILER_BYTES, compress_whole, end_raw},
+    compression::{Encoding, Packed, Sequences, TRAILER_BYTES, compress_whole},
     older_formats::FRAMING_1,
 };
-use base::text::hex;
+use base::{disk::Repeat, text::hex};
 
 const KEY_BYTES: usize = 32;
 const ID_BYTES: usize = 8;
@@ -61,7 +61,10 @@ impl Framing {
 }
 
 /// The content of an object behind room for its header, so that it is encrypted without a copy.
-pub(crate) struct Plaintext(Vec<u8>);
+pub(crate) struct Plaintext {
+    buffer: Vec<u8>,
+    sequences: Sequences,
+}
 
 impl Default for Plaintext {
     fn default() -> Self {
@@ -70,34 +73,44 @@ impl Default for Plaintext {
 }
 
 impl Plaintext {
+    const fn new(buffer: Vec<u8>) -> Self {
+        let sequences = Sequences::beginning_at(HEADER_BYTES);
+        Self { buffer, sequences }
+    }
+
     fn copy_of(content: &[u8]) -> Self {
         let mut buffer =
             Vec::with_capacity(HEADER_BYTES + content.len() + TRAILER_BYTES + TAG_BYTES);
         buffer.resize(HEADER_BYTES, 0);
         buffer.extend_from_slice(content);
-        Self(buffer)
+        Self::new(buffer)
     }
 
     /// Returns an empty content in the memory of `object`. `None`: that is still in use, or has over `max_bytes`.
     pub(crate) fn reusing(object: Bytes, max_bytes: usize) -> Option<Self> {
         let mut buffer = Vec::from(object.try_into_mut().ok()?);
         buffer.resize(HEADER_BYTES, 0);
-        (buffer.capacity() <= max_bytes).then_some(Self(buffer))
+        (buffer.capacity() <= max_bytes).then_some(Self::new(buffer))
     }
 
     fn into_packed(mut self) -> Vec<u8> {
-        let len = self.len();
-        end_raw(&mut self.0, len);
-        self.0
+        self.sequences.finish(&mut self.buffer);
+        self.buffer
     }
 
     /// Lets `write` add bytes to the end of the content.
-    pub(crate) fn append(&mut self, write: impl FnOnce(&mut Vec<u8>)) {
-        write(&mut self.0);
+    pub(crate) fn append<T>(&mut self, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
+        write(&mut self.buffer)
     }
 
+    /// Adds bytes to the end of the content. Their `repeats` take almost no room in the object.
+    pub(crate) fn append_with_repeats(&mut self, bytes: &[u8], repeats: &[Repeat]) {
+        self.sequences.append(&mut self.buffer, bytes, repeats);
+    }
+
+    /// Returns the length of the content with its repeats.
     pub(crate) const fn len(&self) -> usize {
-        self.0.len() - HEADER_BYTES
+        self.sequences.plain_len(self.buffer.as_slice())
     }
 
     pub(crate) const fn is_empty(&self) -> bool {
@@ -219,7 +232,7 @@ impl Keys {
         framing: Framing,
     ) -> Result<Bytes, String> {
         self.first
-            .encrypt(name, Plaintext::copy_of(content).0, framing)
+            .encrypt(name, Plaintext::copy_of(content).buffer, framing)
     }
 
     pub(crate) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes, String> {

@@ -341,7 +341,7 @@ impl Volume {
         match change {
             FileChange::Create => self.create(path, 0).map(drop),
             FileChange::Write { offset, bytes } => {
-                self.write(&self.open_file(path)?, offset, bytes)
+                self.write(&self.open_file(path)?, offset, bytes, &[])
             }
             FileChange::Truncate { length } => self.truncate(&self.open_file(path)?, length),
             FileChange::Rename { to } => self.rename(path, to),

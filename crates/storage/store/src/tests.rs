@@ -18,6 +18,7 @@ mod ring;
 mod rotation;
 mod scenes;
 mod simulation;
+mod sizes;
 mod takeovers;
 mod wal;
 

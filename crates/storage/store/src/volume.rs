@@ -14,7 +14,7 @@ use std::{
     time::Instant,
 };
 
-use base::disk::{Disk, DiskFile};
+use base::disk::{Disk, DiskFile, Repeat};
 use parking_lot::{Condvar, Mutex, RwLock, RwLockReadGuard};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -351,7 +351,13 @@ impl Volume {
     }
 
     /// Writes to a file. The blocks that this needs must have been loaded.
-    pub(crate) fn write(&self, file: &OpenFile, offset: u64, bytes: &[u8]) -> io::Result<()> {
+    pub(crate) fn write(
+        &self,
+        file: &OpenFile,
+        offset: u64,
+        bytes: &[u8],
+        repeats: &[Repeat],
+    ) -> io::Result<()> {
         let _content = file.node.content.lock();
         let _entered = self.enter()?;
         if bytes.is_empty() {
@@ -370,7 +376,8 @@ impl Volume {
             Err(error) if offset < length => return Err(self.distrust_cache(error).into()),
             Err(error) => return Err(error),
         }
-        self.note_content(file, FileChange::Write { offset, bytes }, |layout| {
+        let change = FileChange::Write { offset, bytes };
+        self.note_content(file, change, repeats, |layout| {
             layout.note_write(offset, bytes);
         });
         Ok(())
@@ -385,7 +392,7 @@ impl Volume {
         (file.cached.truncate(kept))
             .and_then(|()| file.cached.truncate(length))
             .map_err(|error| self.distrust_cache(error))?;
-        self.note_content(file, FileChange::Truncate { length }, |layout| {
+        self.note_content(file, FileChange::Truncate { length }, &[], |layout| {
             layout.note_truncation(length);
         });
         Ok(())
@@ -395,6 +402,7 @@ impl Volume {
         &self,
         file: &OpenFile,
         change: FileChange<'_>,
+        repeats: &[Repeat],
         apply: impl FnOnce(&mut Layout),
     ) {
         let mut state = self.state.lock();
@@ -406,7 +414,7 @@ impl Volume {
                 .get_or_insert_with(|| Arc::clone(&file.cached));
         }
         if let Some(path) = &meta.path {
-            self.note(&mut state.backlog, path, change);
+            self.note_with_repeats(&mut state.backlog, path, change, repeats);
         }
     }
 

@@ -324,7 +324,9 @@ impl Engine {
                 continue;
             }
             batch.seal(self.crc_seed, (active.id, write_offset), durable_len, now);
-            result = result.and_then(|()| active.file.write_at(write_offset, &batch.bytes));
+            let (bytes, repeats) = (&batch.bytes, &batch.repeats);
+            result =
+                result.and_then(|()| active.file.write_with_repeats(write_offset, bytes, repeats));
             write_offset += to_u64(batch.bytes.len());
         }
         #[cfg(feature = "testing")]

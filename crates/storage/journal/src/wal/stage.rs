@@ -8,6 +8,7 @@ pub(super) mod deferral;
 mod effect;
 mod encode;
 mod letter_leeway;
+mod repeats;
 pub(super) mod shares;
 mod subscriber_room;
 mod volume_room;
@@ -39,7 +40,9 @@ use super::{
     stats::ClaimStats,
 };
 use crate::{AppendError, EventOutcome, OutcomeKind, SpecText};
-use base::{Epoch, IngestorUid, KeyHash, LetterId, Position, letter_kind::LetterKind};
+use base::{
+    Epoch, IngestorUid, KeyHash, LetterId, Position, disk::Repeat, letter_kind::LetterKind,
+};
 
 #[derive(Debug)]
 pub(super) struct StagedEntry {
@@ -66,6 +69,8 @@ pub(super) fn filtered(position: u64) -> EventOutcome {
 pub(super) struct StagedBatch {
     pub(super) bytes: Vec<u8>,
     pub(super) entries: Vec<StagedEntry>,
+    /// The parts of `bytes` that an event's copies have in common.
+    pub(super) repeats: Vec<Repeat>,
     location: (SegmentId, u64),
 }
 
@@ -100,7 +105,7 @@ impl StagedBatch {
         Self {
             bytes: buffer,
             entries: Vec::with_capacity(entries),
-            location: (0, 0),
+            ..Self::default()
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
 
-use base::{IngestorUid, Millis, testing::clock::ManualClock};
+use base::{IngestorUid, Millis, disk::Repeat, testing::clock::ManualClock};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bytes::Bytes;
 use journal::{
@@ -131,7 +131,9 @@ fn a_commit_in_reused_memory_has_nothing_of_earlier_ones() {
     let mut plain = Plaintext::default();
     let mut first_address = None;
     for content in [vec![7_u8; 100_000], Vec::from_iter(0..=255), vec![8; 1_000]] {
-        plain.append(|it| it.extend_from_slice(&content));
+        let (at, len, distance) = (100, content.len() - 100, 100);
+        plain.append_with_repeats(&content, &[Repeat { at, len, distance }]);
+        assert_eq!(plain.len(), content.len());
         let object = keys.encrypt_in_place("data/a", plain).unwrap();
         assert_eq!(keys.decrypt("data/a", object.clone()).unwrap(), content);
         assert_eq!(

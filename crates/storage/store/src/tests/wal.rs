@@ -40,6 +40,9 @@ pub(super) struct Machine {
     pub(super) store: Arc<Store>,
     dir: TempDir,
     block_bytes: u64,
+    /// Most bytes of all ends together, from the next start on.
+    pub(super) end_bytes: u64,
+    pub(super) compresses: bool,
     running: Mutex<Option<(Runtime, Link, Arc<HeldJournal>)>>,
     clock: ManualClock,
 }
@@ -58,6 +61,8 @@ impl Machine {
             store,
             dir: tempfile::tempdir().unwrap(),
             block_bytes,
+            end_bytes: 100,
+            compresses: true,
             running: Mutex::default(),
             clock: ManualClock::at(Millis(1_800_000_000_000)),
         }
@@ -85,13 +90,14 @@ impl Machine {
         let link = Link::new(&self.store);
         let mut settings = settings(gateway, link.bucket(KEY));
         settings.interval = Duration::from_millis(1);
+        settings.compresses = self.compresses;
         let sizes = Sizes {
             block_bytes: self.block_bytes,
             checkpoint_commits: 20,
             adopted_history_bytes: 1_000,
             ends: EndLimits {
                 rent: u64::MAX,
-                total_bytes: 100,
+                total_bytes: self.end_bytes,
             },
             ..Sizes::default()
         };
@@ -123,7 +129,7 @@ impl Machine {
         std::thread::spawn(stop).join().unwrap();
     }
 
-    fn lose_disk(&self) {
+    pub(super) fn lose_disk(&self) {
         self.kill();
         CacheDir(self.cache_dir()).remove("g0").unwrap();
     }

@@ -18,7 +18,7 @@ use crate::{
         index::{NewRecord, Spec, keys::KeySlot, to_u64},
     },
 };
-use base::{Epoch, IngestorUid, KeyHash, Millis, RecordId, locks::FairGuard};
+use base::{Epoch, IngestorUid, KeyHash, Millis, RecordId, disk::Repeat, locks::FairGuard};
 
 /// Room for the commit that ends one event, in bytes. With a UID of Kubernetes it has some 85.
 const FILTERED_END_BYTES: usize = 128;
@@ -103,6 +103,11 @@ impl Engine {
         events
             .bytes
             .reserve(BATCH_HEADER_LEN + len + FILTERED_END_BYTES);
+        let first_at = events.next_offset();
+        events.repeats.extend(group.repeats.iter().map(|it| Repeat {
+            at: first_at + it.at,
+            ..*it
+        }));
         // The copies come first. A crash leaves a prefix of a write, so an idempotency key never survives without them.
         for copy in copies {
             let queue = state.index.intern_ingestor(&copy.ingestor);

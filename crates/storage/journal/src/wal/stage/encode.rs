@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 
+use super::repeats;
 use crate::{
     AppendError, CompressedBody,
     wal::{
@@ -12,7 +13,8 @@ use crate::{
     },
 };
 use base::{
-    Event, Group, IngestorUid, Letter, Millis, Origin, SpecDigest, letter_kind::LetterKind,
+    Event, Group, IngestorUid, Letter, Millis, Origin, SpecDigest, disk::Repeat,
+    letter_kind::LetterKind,
 };
 
 /// Largest buffer, in bytes, that a thread keeps to encode its next event. Most events are smaller.
@@ -68,12 +70,18 @@ pub(in crate::wal) struct EncodedEvent {
 pub(in crate::wal) struct EncodedGroup {
     pub(super) copies: Vec<EncodedEvent>,
     pub(in crate::wal) event: EncodedEvent,
+    /// Their offsets count from the beginning of the first entry.
+    pub(super) repeats: Vec<Repeat>,
 }
 
 impl From<EncodedEvent> for EncodedGroup {
     fn from(event: EncodedEvent) -> Self {
-        let copies = Vec::new();
-        Self { copies, event }
+        let (copies, repeats) = (Vec::new(), Vec::new());
+        Self {
+            copies,
+            event,
+            repeats,
+        }
     }
 }
 
@@ -188,6 +196,25 @@ impl Engine {
             .collect::<Result<_, _>>()?;
         let mut event = encode(&group.event)?;
         event.is_filtered = group.is_filtered;
-        Ok(EncodedGroup { copies, event })
+        Ok(self.with_repeats(group, copies, event))
+    }
+
+    fn with_repeats(
+        &self,
+        group: &Group,
+        copies: Vec<EncodedEvent>,
+        event: EncodedEvent,
+    ) -> EncodedGroup {
+        let repeats = if self.disk.properties().omits_repeats {
+            let entries = group.copies.iter().zip(&copies);
+            repeats::among(entries.chain([(&group.event, &event)]))
+        } else {
+            Vec::new()
+        };
+        EncodedGroup {
+            copies,
+            event,
+            repeats,
+        }
     }
 }
