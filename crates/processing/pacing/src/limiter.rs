@@ -101,8 +101,8 @@ impl Limiter {
         }
     }
 
-    /// Returns whether an Ingestor with `in_flight` writes may begin another. Its first is always allowed. Further ones
-    /// must leave a permit free, and stay within `SHARE_FACTOR` times the free permits.
+    /// Returns whether an Ingestor with `in_flight` writes may request another permit. Its first is always allowed.
+    /// Further ones must leave a permit free, and stay within `SHARE_FACTOR` times the free permits.
     #[must_use]
     pub fn has_room_for(&self, in_flight: usize) -> bool {
         if in_flight == 0 {

@@ -74,6 +74,8 @@ impl IngestorQueue {
         } else {
             write_state.writes_in_flight()
         };
+        // The limiter had room when the permit in hand was requested, and now counts that permit as in use.
+        let has_room = self.write_permit.is_some() || self.shared.limiter.has_room_for(in_flight);
         let state = write_state.lock();
         // `has_ready` must come first: it clears expired delays, which would otherwise wake this queue in a loop.
         let is_blocked = !self.buffer.has_ready(now)
@@ -81,7 +83,7 @@ impl IngestorQueue {
             || !self.shared.is_write_gate_open()
             || self.writing.len() >= state.backoffs.width(MAX_WRITES)
             || self.parked.is_some()
-            || !self.shared.limiter.has_room_for(in_flight);
+            || !has_room;
         if is_blocked {
             return false;
         }
