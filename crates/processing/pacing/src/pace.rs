@@ -92,14 +92,24 @@ fn burst_duration(per_minute: u32) -> Duration {
 }
 
 /// How many writes to the API server may be under way at once: additive increase while they are answered in time,
-/// multiplicative decrease when the server says that it has too much, or gets slow.
+/// multiplicative decrease when the server says that it has too much, or gets slower than it has been.
 #[derive(Clone, Debug)]
 pub struct ConcurrencyLimit {
     limit: f64,
     /// Moving mean of the API server's response time, in seconds.
     latency: Option<f64>,
+    best: Option<BestAnswer>,
+    /// When an answer last found at least three quarters of the limit in use.
+    busy_at: Option<Instant>,
     /// The limit doesn't shrink again before this, so that calls from before the last decrease are answered first.
     next_shrink_at: Option<Instant>,
+}
+
+/// The API server's quickest recent answer. It shows how much of a response time is distance rather than load.
+#[derive(Clone, Copy, Debug)]
+struct BestAnswer {
+    took: Duration,
+    at: Instant,
 }
 
 /// Sign of the API server's load in the result of a call.
@@ -117,11 +127,18 @@ impl ConcurrencyLimit {
     const INITIAL: f64 = 32.0;
     /// Minimum number of writes at once: enough to notice the API server's recovery on several connections.
     const MIN: f64 = 4.0;
+    /// Minimum to which slow answers alone lower the limit. A server that others keep busy gets no quicker by fewer
+    /// writes of this core, and one that has too much says so.
+    const MIN_IF_SLOW: u8 = 16;
     /// Leaves room for others in an API server's default `--max-mutating-requests-inflight` of 200.
     const MAX: f64 = 128.0;
-    /// Mean response time of the API server, in seconds, above which more writes at once only make all wait longer.
-    /// A write takes 5 to 20 ms on an idle server, and a request that arrives alone must be visible within 50 ms.
+    /// Mean response time of the API server, in seconds, up to which it never counts as slow. A write takes 5 to 20 ms
+    /// on an idle server nearby.
     const SLOW_SECS: f64 = 0.100;
+    /// Multiple of the best answer's time above which writes wait for longer than they are worked on.
+    const SLOW_RATIO: f64 = 2.0;
+    /// Age from which the best answer may be replaced by a slower one, since the server may have moved away.
+    const BEST_LASTS: Duration = Duration::from_mins(3);
     /// Factor by which the number of writes at once shrinks when the API server says that it has too much.
     const OVERLOAD_FACTOR: f64 = 0.6;
     /// Factor by which the number of writes at once shrinks when the API server is slow.
@@ -135,6 +152,8 @@ impl ConcurrencyLimit {
         Self {
             limit: Self::INITIAL,
             latency: None,
+            best: None,
+            busy_at: None,
             next_shrink_at: None,
         }
     }
@@ -152,35 +171,59 @@ impl ConcurrencyLimit {
     /// Adapts the limit of concurrent writes (AIMD) to one call's result, and returns it. `in_use` were in flight.
     pub fn learn(&mut self, now: Instant, in_use: usize, signal: Signal) -> usize {
         match signal {
-            Signal::Answered(took) => {
-                let took = took.as_secs_f64();
-                let mean = self.latency.unwrap_or(took);
-                let mean = mean + (took - mean) * Self::EWMA_WEIGHT;
-                self.latency = Some(mean);
-                if mean > Self::SLOW_SECS {
-                    self.shrink(now, Self::SLOW_FACTOR, Duration::from_secs_f64(mean));
-                } else if in_use.saturating_mul(4) >= self.get().saturating_mul(3) {
-                    // Grow only while at least three quarters of the limit are in use. One busy Ingestor suffices: it
-                    // may use four fifths, or three of four at the minimum.
-                    self.limit = (self.limit + 1.0 / self.limit).min(Self::MAX);
-                }
-            }
+            Signal::Answered(took) => self.on_answer(now, in_use, took),
             Signal::Overloaded => {
                 let mean = Duration::from_secs_f64(self.latency.unwrap_or(Self::SLOW_SECS));
-                self.shrink(
-                    now,
-                    Self::OVERLOAD_FACTOR,
-                    mean.max(Duration::from_millis(100)),
-                );
+                let lower = (self.limit * Self::OVERLOAD_FACTOR).max(Self::MIN);
+                self.shrink_to(now, lower, mean.max(Duration::from_millis(100)));
             }
         }
         self.get()
     }
 
-    /// Decreases the limit of concurrent writes by `factor` (AIMD), at most once per `cooldown`.
-    fn shrink(&mut self, now: Instant, factor: f64, cooldown: Duration) {
+    /// Lowers the limit if the API server is slow, and else raises it if it was needed during this call.
+    fn on_answer(&mut self, now: Instant, in_use: usize, took: Duration) {
+        let best = self.update_best(now, in_use, took).as_secs_f64();
+        let mean = self.latency.unwrap_or(took.as_secs_f64());
+        let mean = mean + (took.as_secs_f64() - mean) * Self::EWMA_WEIGHT;
+        self.latency = Some(mean);
+        // One busy Ingestor suffices for three quarters: it may use four fifths, or three of four at the minimum.
+        if in_use.saturating_mul(4) >= self.get().saturating_mul(3) {
+            self.busy_at = Some(now);
+        }
+        // Of answers that arrive together, only the first ones find the others still in flight.
+        let was_busy = self
+            .busy_at
+            .is_some_and(|at| now.saturating_duration_since(at) <= took);
+        let is_slow = mean > Self::SLOW_SECS.max(best * Self::SLOW_RATIO);
+        let min_if_slow = f64::from(Self::MIN_IF_SLOW);
+        if is_slow && self.limit >= min_if_slow {
+            let lower = (self.limit * Self::SLOW_FACTOR).max(min_if_slow);
+            self.shrink_to(now, lower, Duration::from_secs_f64(mean));
+        } else if was_busy {
+            self.limit = (self.limit + 1.0 / self.limit).min(Self::MAX);
+        }
+    }
+
+    /// Notes an answer's time, and returns the best recent one.
+    ///
+    /// An old best gives way only to an answer among few writes. Otherwise the wait that this core's own writes cause
+    /// would become the measure, and the limit would double every few minutes on a saturated server.
+    fn update_best(&mut self, now: Instant, in_use: usize, took: Duration) -> Duration {
+        let has_few_writes = in_use <= usize::from(Self::MIN_IF_SLOW);
+        let kept = self.best.filter(|best| {
+            let is_old = now.saturating_duration_since(best.at) >= Self::BEST_LASTS;
+            best.took < took && !(is_old && has_few_writes)
+        });
+        let best = kept.unwrap_or(BestAnswer { took, at: now });
+        self.best = Some(best);
+        best.took
+    }
+
+    /// Decreases the limit of concurrent writes to `lower`, at most once per `cooldown`.
+    fn shrink_to(&mut self, now: Instant, lower: f64, cooldown: Duration) {
         if self.next_shrink_at.is_none_or(|until| until <= now) {
-            self.limit = (self.limit * factor).max(Self::MIN);
+            self.limit = lower;
             self.next_shrink_at = Some(now + cooldown);
         }
     }

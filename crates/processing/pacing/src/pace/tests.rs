@@ -130,12 +130,93 @@ fn one_burst_of_429_is_one_step_back() {
     assert_eq!(width.get(), 11);
 }
 
+/// A core that always has as many writes under way as one busy Ingestor gets.
+struct BusyCore {
+    width: ConcurrencyLimit,
+    now: Instant,
+}
+
+impl BusyCore {
+    fn new() -> Self {
+        Self {
+            width: ConcurrencyLimit::new(),
+            now: start(),
+        }
+    }
+
+    fn writes(&self) -> usize {
+        let limit = self.width.get();
+        (4 * limit).div_ceil(5).min(limit - 1)
+    }
+
+    /// Writes in rounds whose answers arrive together, after a time that depends on their number.
+    /// Returns the last limit.
+    fn write_for(&mut self, seconds: u64, millis: impl Fn(u64) -> u64) -> usize {
+        let end = self.now + Duration::from_secs(seconds);
+        while self.now < end {
+            let writes = self.writes();
+            let took = Duration::from_millis(millis(u64::try_from(writes).unwrap()));
+            self.now += took;
+            for in_use in (1..=writes).rev() {
+                self.width.learn(self.now, in_use, Signal::Answered(took));
+            }
+        }
+        self.width.get()
+    }
+}
+
 #[test]
 fn a_slow_server_gets_less_at_once() {
-    let (mut width, mut now) = (ConcurrencyLimit::new(), start());
-    for _ in 0..200 {
-        now += Duration::from_millis(50);
-        width.learn(now, 32, Signal::Answered(Duration::from_millis(400)));
+    let mut core = BusyCore::new();
+    assert_eq!(core.write_for(5, |_| 10), 128);
+    assert_eq!(core.write_for(60, |_| 400), 16);
+    assert_eq!(core.write_for(5, |_| 10), 128);
+}
+
+#[test]
+fn a_distant_server_is_not_slow() {
+    for millis in [99, 110, 250, 1_000] {
+        assert_eq!(BusyCore::new().write_for(300, |_| millis), 128, "{millis}");
     }
-    assert!(width.get() < 16);
+}
+
+#[test]
+fn a_server_that_has_moved_away_is_slow_only_for_minutes() {
+    let mut core = BusyCore::new();
+    core.write_for(1, |_| 10);
+    assert_eq!(core.write_for(170, |_| 110), 16);
+    assert_eq!(core.write_for(60, |_| 110), 128);
+}
+
+#[test]
+fn slow_answers_end_an_overload_step_by_step() {
+    let mut core = BusyCore::new();
+    core.write_for(1, |_| 10);
+    core.write_for(30, |_| 400);
+    for _ in 0..4 {
+        core.now += Duration::from_secs(1);
+        core.width.learn(core.now, 1, Signal::Overloaded);
+    }
+    assert_eq!(core.width.get(), 4);
+    assert!(core.write_for(1, |_| 400) < 8);
+    assert_eq!(core.write_for(30, |_| 400), 16);
+}
+
+/// The server takes 100 writes a second, so each further write at once only makes all wait for longer.
+#[test]
+fn a_saturated_server_never_becomes_the_measure() {
+    let mut core = BusyCore::new();
+    core.write_for(1, |_| 10);
+    core.write_for(60, |writes| 10 * writes);
+    for minute in 0..60 {
+        let end = core.now + MINUTE;
+        while core.now < end {
+            // The answers come one by one, and a new write follows each.
+            let writes = core.writes();
+            let took = Duration::from_millis(10) * u32::try_from(writes).unwrap();
+            core.now += Duration::from_millis(10);
+            let limit = core.width.learn(core.now, writes, Signal::Answered(took));
+            assert!((16..=48).contains(&limit), "{limit} in minute {minute}");
+        }
+    }
 }
