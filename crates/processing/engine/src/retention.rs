@@ -13,13 +13,14 @@
 //! - It is an open proposal or alarm of Zen Fabric itself, which will end it.
 //!
 //! Lists are expensive where there are many Observations, and every replica makes them. So a replica that owns a third
-//! of the buckets lists a third as often, and after a long sweep the pause is long, too. An Observation may therefore
+//! of the buckets lists a third as often, and after a long list the pause is long, too. An Observation may therefore
 //! outlive its time by about as many intervals as there are replicas.
 //!
 //! A sweep also adds up the sizes of the Observations that stay, for their limit. That may ask for a sweep out of turn.
 
 pub mod due;
 mod refused;
+mod removal;
 mod shared_census;
 mod states;
 mod tally;
@@ -39,7 +40,7 @@ use pacing::{limiter::Limiter, storage::Census};
 use resources::observations::Aging;
 
 use self::{
-    due::{Due, due},
+    due::Due,
     tally::{OpenCounts, UnsettledSeries},
 };
 pub(crate) use self::{refused::RefusedStates, shared_census::SharedCensus};
@@ -82,20 +83,20 @@ pub struct Sweeper {
     refused_states: Arc<RefusedStates>,
 }
 
-/// The pause after a sweep is this many times as long as the sweep, so that sweeping takes a twentieth of the time.
+/// The pause after a sweep is this many times as long as its list, so that listing takes a twentieth of the time.
 const PAUSE_FACTOR: u32 = 19;
 
 /// Longest pause between two sweeps for expired Observations, as a multiple of the usual pause.
 const MAX_PAUSE_FACTOR: u32 = 10;
 
-/// Shortest pause before a sweep out of turn, and its factor on the last sweep's duration: a tenth of the time at most.
+/// Shortest pause before a sweep out of turn, and its factor on the last list's duration: a tenth of the time at most.
 const MIN_EARLY_PAUSE: Duration = Duration::from_secs(5);
 const EARLY_PAUSE_FACTOR: u32 = 9;
 
-/// Returns the pause after a sweep: [`PAUSE_FACTOR`] times its duration, within bounds set by the usual `interval`.
-fn pause_after(interval: Duration, sweep_time: Duration) -> Duration {
+/// Returns the pause after a sweep: [`PAUSE_FACTOR`] times its `overhead`, within bounds set by the usual `interval`.
+fn pause_after(interval: Duration, overhead: Duration) -> Duration {
     let max_pause = interval.saturating_mul(MAX_PAUSE_FACTOR);
-    sweep_time
+    overhead
         .saturating_mul(PAUSE_FACTOR)
         .clamp(interval, max_pause)
 }
@@ -120,7 +121,7 @@ impl SweepSchedule {
 }
 
 /// Removes expired Observations again and again until it is stopped. The pause between two searches is `every`. It
-/// is longer if other cores take turns with this one, or if a search takes long.
+/// is longer if other cores take turns with this one, or if the list takes long.
 pub async fn run(sweeper: Sweeper, every: Duration, stop: CancellationToken) {
     stop.run_until_cancelled(sweep_for_ever(sweeper, every))
         .await;
@@ -157,8 +158,11 @@ async fn sweep_for_ever(sweeper: Sweeper, interval: Duration) -> ! {
             .clock
             .instant()
             .saturating_duration_since(started_at);
-        wait = pause_after(interval, took);
-        early_pause = took.saturating_mul(EARLY_PAUSE_FACTOR).max(MIN_EARLY_PAUSE);
+        let overhead = swept.as_ref().map_or(took, |swept| swept.overhead(took));
+        wait = pause_after(interval, overhead);
+        early_pause = overhead
+            .saturating_mul(EARLY_PAUSE_FACTOR)
+            .max(MIN_EARLY_PAUSE);
         match swept {
             Ok(swept) => {
                 failure_pause = Duration::ZERO;
@@ -186,9 +190,21 @@ pub struct Swept {
     refusals: BTreeMap<IngestorUid, String>,
     /// Number of refused updates that no Ingestor's status can show.
     refused_without_ingestor: i64,
+    /// Time spent on listing Observations.
+    listing: Duration,
 }
 
 impl Swept {
+    /// Returns the part of the sweep's duration `took` that the next sweep would spend again. Each Observation is
+    /// deleted once, however often sweeps come, but the list and the writes that fail are repeated.
+    const fn overhead(&self, took: Duration) -> Duration {
+        if self.failed > self.removed {
+            took
+        } else {
+            self.listing
+        }
+    }
+
     fn note(&mut self, failure: Failure) {
         self.failed += 1;
         self.first.get_or_insert(failure);
@@ -202,13 +218,6 @@ impl Swept {
             );
         }
     }
-}
-
-enum Removal {
-    Removed,
-    /// The Observation has to stay, is gone already, has changed since the list, or another core owns it.
-    Skipped,
-    Failed(Failure),
 }
 
 impl Sweeper {
@@ -255,33 +264,20 @@ impl Sweeper {
                 .writer
                 .observations()
                 .page(PAGE_SIZE, continue_token.as_deref());
+            let asked_at = self.clock.instant();
             let page = self.writer.call(Verb::List, list).await?;
+            swept.listing += self.clock.instant().saturating_duration_since(asked_at);
             continue_token = page.next().map(str::to_owned);
             let now = earlier_clock(self.clock.now(), page.date());
+            let (listed, sizes): (Vec<_>, Vec<_>) = page.into_sized_items().unzip();
+            let removed = self.remove_expired(&listed, now, &mut swept).await?;
             let mut staying = Vec::new();
-            for (object, bytes) in page.into_sized_items() {
-                let is_due = !self.will_be_ended(&object)
-                    && self.is_cleared(&object, due(&object, now)).await;
-                let removal = if is_due {
-                    self.remove(&object).await
-                } else {
-                    Removal::Skipped
-                };
-                match removal {
-                    Removal::Removed => {
-                        self.metrics.expired.inc();
-                        swept.removed += 1;
-                        continue;
-                    }
-                    Removal::Skipped => {}
-                    Removal::Failed(failure) if affects_all_writes(&failure) => {
-                        return Err(failure);
-                    }
-                    Removal::Failed(failure) => swept.note(failure),
+            for (index, (object, bytes)) in listed.into_iter().zip(sizes).enumerate() {
+                if !removed.contains(&index) {
+                    let namespace = object.metadata.namespace.as_deref();
+                    census.add(namespace.unwrap_or_default(), bytes);
+                    staying.push(object);
                 }
-                let namespace = object.metadata.namespace.as_deref();
-                census.add(namespace.unwrap_or_default(), bytes);
-                staying.push(object);
             }
             self.write_states(&mut staying, now, &mut swept).await?;
             for object in &staying {
@@ -350,31 +346,6 @@ impl Sweeper {
         let last_event = status.and_then(|it| parse_time(it.last_event_time.as_deref()?));
         ingestor.spec.dedup.until_absent_for.is_some() && last_event <= window_end
     }
-
-    /// Deletes an expired Observation once the limiter permits. Skips it if this core no longer owns its bucket.
-    async fn remove(&self, object: &Aging) -> Removal {
-        let meta = &object.metadata;
-        let (Some(namespace), Some(name), Some(uid)) = (&meta.namespace, &meta.name, &meta.uid)
-        else {
-            return Removal::Skipped;
-        };
-        let permit = Arc::clone(&self.limiter).acquire().await;
-        // The bucket may have got another owner while this waited.
-        if !self.backlog.is_ours(&sharding_uid(object)) {
-            return Removal::Skipped;
-        }
-        // A finding that was renewed since the list must stay.
-        let version = meta.resource_version.as_deref();
-        let observations = self.writer.observations();
-        let delete = observations.delete_version(namespace, name, uid, version);
-        let outcome = self.writer.call(Verb::Delete, delete).await;
-        drop(permit);
-        match outcome {
-            Ok(()) => Removal::Removed,
-            Err(failure) if matches!(failure.cause.code(), Some(404 | 409)) => Removal::Skipped,
-            Err(failure) => Removal::Failed(failure),
-        }
-    }
 }
 
 /// Returns the earlier time of two clocks, the API server's and this process's, to compare with an Observation's
@@ -416,6 +387,23 @@ mod tests {
         assert_eq!(pause_after(every, secs(100)), secs(600));
         assert_eq!(pause_after(Duration::ZERO, secs(1)), Duration::ZERO);
         assert_eq!(pause_after(Duration::MAX, Duration::MAX), Duration::MAX);
+    }
+
+    #[test]
+    fn deletions_lengthen_the_pause_only_if_most_fail() {
+        let (listing, took) = (Duration::from_secs(1), Duration::from_secs(20));
+        let overhead = |removed, failed| {
+            let swept = Swept {
+                removed,
+                failed,
+                listing,
+                ..Swept::default()
+            };
+            swept.overhead(took)
+        };
+        assert_eq!(overhead(0, 0), listing);
+        assert_eq!(overhead(10_000, 3), listing);
+        assert_eq!(overhead(3, 10_000), took);
     }
 
     #[test]
