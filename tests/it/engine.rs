@@ -34,3 +34,4 @@ mod specs;
 mod states;
 mod tenant;
 mod transitions;
+mod write_limit;
