@@ -3,6 +3,7 @@
 mod ageing;
 mod api_server;
 mod fleet;
+mod goals;
 mod periods;
 mod statuses;
 mod takeover;
@@ -23,6 +24,7 @@ use harness::{
 
 use self::{
     fleet::AgedFleet,
+    goals::{AtLimit, Goals},
     teams::{Secrets, Teams, Work},
 };
 use super::{
@@ -61,6 +63,16 @@ const ARGO_ROUTES: usize = 89;
 
 const LIKE_BENTO: &str = ", without history and signing";
 
+/// The highest steady rate, at which CPU and p99 have [`Goals`].
+const STEADY_RATE: u32 = 200;
+
+/// A system's figures that are compared with Bento's.
+struct Compared {
+    limit: Turn,
+    /// CPU at [`STEADY_RATE`], with the store or broker.
+    steady_millicores: f64,
+}
+
 /// A steady rate, with its goals.
 struct Step {
     rate: u32,
@@ -91,7 +103,7 @@ const STEPS: [Step; 4] = [
         status_writes: Bar::max(2.5),
     },
     Step {
-        rate: 200,
+        rate: STEADY_RATE,
         seconds: 150,
         dollars: Bar::max(560.0),
         status_writes: Bar::NONE,
@@ -101,7 +113,7 @@ const STEPS: [Step; 4] = [
 pub(crate) struct Day {
     row: &'static str,
     ingestors: usize,
-    /// Whether the goals for costs and for the limit apply. Those for latency and faults always do.
+    /// True if the goals for costs, for the limit and for the p99 apply. Those for the p95 and for faults always do.
     has_cost_goals: bool,
 }
 
@@ -121,28 +133,27 @@ impl Day {
     /// Runs one system after the other, because a fleet and its API server would take CPU from a peer's turns.
     pub(crate) async fn measure(&self, bench: &Bench, results: &mut Results) -> Result<()> {
         provided::find("octokit").map_err(Error::new)?;
+        let goals = Goals::of_this_machine()?;
         let bento = Box::pin(self.measure_bento(bench, results)).await?;
         Box::pin(self.measure_argo_events(bench, results)).await?;
-        let ours = Box::pin(self.measure_fleet(bench, results)).await?;
-        results.add(self.ratios("", (&ours, 0.85, 1.4), &bento))?;
+        let ours = Box::pin(self.measure_fleet(bench, &goals, results)).await?;
+        let what = format!("CPU at {STEADY_RATE}/s, divided by Bento's");
+        let steady_cpu = ours.steady_millicores / bento.steady_millicores;
+        results.add([self.cost(&what, "×", steady_cpu, &Bar::max(goals.max_steady_cpu))])?;
+        results.add(self.ratios("", &ours.limit, &bento.limit, goals.recommended))?;
         let like_bento = Box::pin(self.measure_like_bento(bench, results)).await?;
-        results.add(self.ratios(LIKE_BENTO, (&like_bento, 0.7, 1.5), &bento))
+        results.add(self.ratios(LIKE_BENTO, &like_bento, &bento.limit, goals.like_bento))
     }
 
     /// Compares a turn with Bento's. `suffix` ends the results' names.
-    fn ratios(
-        &self,
-        suffix: &str,
-        (ours, max_cpu, min_rate): (&Turn, f64, f64),
-        bento: &Turn,
-    ) -> [Measured; 2] {
+    fn ratios(&self, suffix: &str, ours: &Turn, bento: &Turn, goal: AtLimit) -> [Measured; 2] {
         let cpu = ours.cpu_micros / bento.cpu_micros;
         let rate = ours.delivered_per_second / bento.delivered_per_second;
         let of_cpu = format!("CPU of an event at the limit, divided by Bento's{suffix}");
         let of_rate = format!("lasting limit, divided by Bento's{suffix}");
         [
-            self.cost(&of_cpu, "×", cpu, &Bar::max(max_cpu)),
-            self.cost(&of_rate, "×", rate, &Bar::min(min_rate)),
+            self.cost(&of_cpu, "×", cpu, &Bar::max(goal.max_cpu)),
+            self.cost(&of_rate, "×", rate, &Bar::min(goal.min_rate)),
         ]
     }
 
@@ -167,7 +178,7 @@ impl Day {
         Ok(limit)
     }
 
-    async fn measure_bento(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
+    async fn measure_bento(&self, bench: &Bench, results: &mut Results) -> Result<Compared> {
         let receiver = Receiver::start_realistic()?;
         let bento = on_jetstream::bento(&bench.scratch, SYNCED_REPLICAS, receiver);
         let bento = Box::pin(bento).await?;
@@ -175,7 +186,7 @@ impl Day {
     }
 
     /// Argo Events would sync each event by itself, so it runs with the faster default of NATS.
-    async fn measure_argo_events(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
+    async fn measure_argo_events(&self, bench: &Bench, results: &mut Results) -> Result<Compared> {
         let receiver = Receiver::start_realistic()?;
         let argo =
             on_jetstream::argo_events(&bench.scratch, UNSYNCED_REPLICAS, receiver, ARGO_ROUTES);
@@ -190,12 +201,16 @@ impl Day {
         (name, mut peer): (&str, Running),
         routes: usize,
         results: &mut Results,
-    ) -> Result<Turn> {
+    ) -> Result<Compared> {
         let paths: Vec<_> = (0..routes).map(on_jetstream::path_of).collect();
         peer.sender.requests = Requests::github_examples(&paths[0]);
         warm_up(&mut peer, &paths).await?;
+        let mut steady_millicores = f64::NAN;
         for step in &STEPS {
             let phase = hold_rate(&mut peer, step.rate, scaled(bench, PEER_SECONDS)).await?;
+            if step.rate == STEADY_RATE {
+                steady_millicores = phase.millicores;
+            }
             let mut result = format!("{:.0} millicores with NATS", phase.millicores);
             if step.rate > 0 {
                 let [p50, p95, p99] =
@@ -208,13 +223,28 @@ impl Day {
         let (limit, refused) = hold_limit(&mut peer, scaled(bench, LIMIT_SECONDS)).await?;
         let what = format!("{name} at its limit");
         results.add([figures(self.row, &what, describe_limit(&limit, refused))])?;
-        Ok(limit)
+        Ok(Compared {
+            limit,
+            steady_millicores,
+        })
     }
 
-    async fn measure_fleet(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
+    async fn measure_fleet(
+        &self,
+        bench: &Bench,
+        goals: &Goals,
+        results: &mut Results,
+    ) -> Result<Compared> {
         let mut fleet = self.start_fleet(bench, Work::Recommended).await?;
+        let mut steady_millicores = f64::NAN;
         for step in &STEPS {
-            results.add(self.take_step(bench, &mut fleet, step).await?)?;
+            let phase = self.take_step(bench, &mut fleet, step, results).await?;
+            if step.rate == STEADY_RATE {
+                steady_millicores = phase.millicores;
+                let what = format!("p99 of the time to the service at {STEADY_RATE}/s");
+                let p99 = percentile(&phase.delays, 99);
+                results.add([self.cost(&what, "ms", p99, &Bar::max(goals.max_steady_p99))])?;
+            }
         }
         let mut ours = fleet.running;
         let (limit, refused) = hold_limit(&mut ours, scaled(bench, LIMIT_SECONDS)).await?;
@@ -228,7 +258,10 @@ impl Day {
             .with("MiB of the largest process", largest_mib(&ours)),
             self.faults("", refused + ours.repeats()),
         ])?;
-        Ok(limit)
+        Ok(Compared {
+            limit,
+            steady_millicores,
+        })
     }
 
     async fn take_step(
@@ -236,7 +269,8 @@ impl Day {
         bench: &Bench,
         fleet: &mut AgedFleet,
         step: &Step,
-    ) -> Result<Vec<Measured>> {
+        results: &mut Results,
+    ) -> Result<Phase> {
         let before = fleet.api.usage().await?;
         let (phase, bill) = fleet
             .hold_rate(step.rate, scaled(bench, step.seconds))
@@ -269,7 +303,8 @@ impl Day {
                 &goal,
             ));
         }
-        Ok(measured)
+        results.add(measured)?;
+        Ok(phase)
     }
 
     fn faults(&self, suffix: &str, events: u64) -> Measured {
