@@ -293,7 +293,7 @@ load-ingestors: shipped harness ## CPU that one more Ingestor costs the fleet, a
 	$(LOADTEST) ingestors
 
 load-followed: api-server shipped harness ## Sources inside the cluster, on the real kube-apiserver: some minutes
-	$(LOADTEST) sources
+	$(LOADTEST) sources source-changes
 
 journal-crash: ## Cut the power in N random histories of the journal (default 2,000), and find every planted mistake
 	ZEN_JOURNAL_SEEDS=$(or $(N),2000) $(CARGO) test --release --features testing -p zen-fabric-journal --test journal crash:: -- --include-ignored --nocapture

@@ -79,6 +79,24 @@ struct Cli {
     rows: Vec<Row>,
 }
 
+impl Cli {
+    fn bench(&self) -> Bench {
+        Bench {
+            binary: self.binary.clone(),
+            first_release: self.first_release.clone(),
+            scratch: self.scratch.clone(),
+            broker_events: self.broker_events,
+            ring_events: self.ring_events,
+            store_events: self.store_events,
+            store_mib: self.store_mib,
+            search_events: self.search_events,
+            open_findings: self.open_findings,
+            day_percent: self.day_percent,
+            day_interval_ms: self.day_interval_ms,
+        }
+    }
+}
+
 const INTRODUCTION: &str = include_str!("report/introduction.md");
 const MORE: &str = include_str!("report/more.md");
 
@@ -145,7 +163,7 @@ const HEADLINES: &[Headline] = &[
     },
     Headline {
         question: "The slowest way to an Observation: from a changed object, at 200 changes a second",
-        name: "sources",
+        name: "source-changes",
         what: "change of an object to visible Observation at 200",
     },
 ];
@@ -174,19 +192,7 @@ async fn run(cli: &Cli) -> Result<bool> {
     }
     program::require_binary(&cli.binary, "--binary")?;
     raise_open_files_limit()?;
-    let bench = Bench {
-        binary: cli.binary.clone(),
-        first_release: cli.first_release.clone(),
-        scratch: cli.scratch.clone(),
-        broker_events: cli.broker_events,
-        ring_events: cli.ring_events,
-        store_events: cli.store_events,
-        store_mib: cli.store_mib,
-        search_events: cli.search_events,
-        open_findings: cli.open_findings,
-        day_percent: cli.day_percent,
-        day_interval_ms: cli.day_interval_ms,
-    };
+    let bench = cli.bench();
     if cli.train {
         return Box::pin(rows::train(&bench)).await.map(|()| true);
     }

@@ -4,6 +4,7 @@ mod tls;
 
 use std::{collections::BTreeMap, path::PathBuf, time::Duration};
 
+use admin::token::URL_FILE;
 use cluster::{EtcdSync, Options, RealCluster, User, store};
 use harness::{
     clock::Moment,
@@ -167,6 +168,18 @@ impl Rig {
     /// Returns the ids of the gateway's process and of its cores.
     pub(crate) fn pids(&self) -> Vec<u32> {
         [self.node.children(), self.node.pid().into_iter().collect()].concat()
+    }
+
+    /// Returns the URLs of the cores' admin ports. A single core runs in the gateway's process, and shares its port.
+    pub(crate) fn admin_urls_of_cores(&self) -> Result<Vec<String>> {
+        let cores =
+            std::fs::read_dir(self.data.join("cores")).attempt("find the cores' folders")?;
+        let url_in = |dir: PathBuf| std::fs::read_to_string(dir.join(URL_FILE)).ok();
+        let mut urls: Vec<_> = cores.flatten().filter_map(|it| url_in(it.path())).collect();
+        if urls.is_empty() {
+            urls.extend(url_in(self.data.clone()));
+        }
+        Ok(urls)
     }
 
     /// Returns a counter of the gateway's `/proc/PID/io`.

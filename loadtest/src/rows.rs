@@ -4,6 +4,7 @@ mod accepted;
 mod changes;
 mod destinations;
 mod findings;
+mod floor;
 mod footprint;
 mod forward;
 mod gateways;
@@ -70,8 +71,10 @@ pub(crate) enum Row {
     Verification,
     /// How a sender fares beside a flood of unsigned requests, and beside a busy tenant
     Neighbours,
-    /// Objects of the cluster that become events: the first list, and changes
+    /// Objects of the cluster that become events: the first list
     Sources,
+    /// Time from a changed object to its visible Observation
+    SourceChanges,
     /// A core's memory and writes for 100,000 findings that don't change
     Findings,
     /// A core's memory with 100,000 open findings, and the time from an alert's end to its message among them
@@ -143,7 +146,8 @@ impl Row {
             Self::Ingestors => results.add(ingestors::measure(bench).await?),
             Self::Verification => results.add(verification::measure(bench).await?),
             Self::Neighbours => neighbours::measure(bench, results).await,
-            Self::Sources => sources::measure(bench, results).await,
+            Self::Sources => results.add([sources::list(bench).await?]),
+            Self::SourceChanges => sources::measure_changes(bench, results).await,
             Self::Findings => results.add([findings::measure(bench).await?]),
             Self::OpenFindings => results.add(Box::pin(open_findings::measure(bench)).await?),
             Self::Changes => results.add([changes::measure(bench).await?]),

@@ -6,33 +6,40 @@ use std::time::Duration;
 use base::tasks::Tasks;
 use futures::{StreamExt as _, TryStreamExt as _};
 use harness::{
-    clock::{Moment, millis},
+    clock::Moment,
     error::Result,
-    objects::{INGESTORS, Kind, eventually, text},
+    objects::{INGESTORS, Kind, Objects, eventually, text},
     process::memory_of,
     report::{Bar, Measured, Results},
 };
-use ops::samples::Samples;
 use serde_json::{Value, json};
 
-use super::visible::{Arrivals, all_seen, watch};
-use crate::rig::{Api, Bench, Rig, TIMEOUT, float};
+use super::{
+    floor::{AT_ONCE, BARE, OpenLoop, SmallestLimit, with_conditions},
+    visible::{Arrivals, watch},
+};
+use crate::{
+    generator::Window,
+    rig::{Api, Bench, Rig, TIMEOUT, float},
+};
 
 const CONFIGMAPS: Kind = ("v1", "configmaps");
 
-/// Maximum number of parallel requests of the client that creates and changes objects.
-const AT_ONCE: usize = 64;
+/// Number of objects that change in turns.
+const CHANGING: u64 = 200;
 
-pub(super) async fn measure(bench: &Bench, results: &mut Results) -> Result<()> {
-    results.add([list(bench).await?])?;
-    results.add([changes(bench, 100).await?])?;
-    results.add([changes(bench, 200).await?])
+pub(super) async fn measure_changes(bench: &Bench, results: &mut Results) -> Result<()> {
+    for per_second in [100, 200] {
+        let window = Window::seconds(5, 30);
+        results.add([Box::pin(changes(bench, OpenLoop { per_second, window })).await?])?;
+    }
+    Ok(())
 }
 
-async fn list(bench: &Bench) -> Result<Measured> {
+pub(super) async fn list(bench: &Bench) -> Result<Measured> {
     const OBJECTS: u64 = 100_000;
     let rig = bench.start(Api::Real, 3).await?;
-    fill(&rig, OBJECTS, 2_048).await?;
+    fill(&rig.load, OBJECTS, 2_048).await?;
     let before = baseline(&rig).await?;
     let cores = rig.node.children();
     let memory = cores.iter().map(|core| {
@@ -68,44 +75,41 @@ async fn baseline(rig: &Rig) -> Result<f64> {
     Ok(float(harness::ledger::count(objects.len())) / begun.elapsed().as_secs_f64())
 }
 
-async fn changes(bench: &Bench, per_second: u64) -> Result<Measured> {
-    const SECONDS: u64 = 30;
-    const OBJECTS: u64 = 200;
+async fn changes(bench: &Bench, open_loop: OpenLoop) -> Result<Measured> {
     let rig = bench.start(Api::Real, 3).await?;
-    fill(&rig, OBJECTS, 64).await?;
+    let bare = rig.load.in_namespace(BARE);
+    bare.create_namespace().await?;
+    fill(&bare, CHANGING, 64).await?;
+    let change_bare = async |number| change(&bare, number).await.map(drop);
+    let floor = open_loop.floor(&bare, change_bare).await?;
+
+    fill(&rig.load, CHANGING, 64).await?;
     follow(&rig, json!({}), None).await?;
     let (seen, tasks) = (Arrivals::default(), Tasks::new());
     watch(&rig.load, &seen, &tasks);
-    let begun = Moment::now();
-    let changes = futures::stream::iter(0..per_second * SECONDS).map(async |number| {
-        let due = begun.after(Duration::from_secs_f64(float(number) / float(per_second)));
-        tokio::time::sleep(due.since(Moment::now())).await;
-        let change = json!({ "data": { "value": number.to_string() } });
-        let name = format!("object-{:06}", number % OBJECTS);
-        let object = rig.load.merge(CONFIGMAPS, &name, &change).await?;
-        let (uid, version) = (
-            text(&object, "/metadata/uid"),
-            text(&object, "/metadata/resourceVersion"),
-        );
-        Ok((format!("object/{uid}/{version}"), due))
-    });
-    let changes: Vec<(String, Moment)> = changes.buffered(AT_ONCE).try_collect().await?;
-    all_seen(&seen, changes.len()).await?;
+    let limit = SmallestLimit::watch(&rig, &tasks)?;
+    let change_followed = async |number| change(&rig.load, number).await;
+    let waits = open_loop.waits(&seen, change_followed).await?;
     tasks.stop(Duration::from_secs(1)).await.ok();
-    let seen = seen.lock();
-    let waits = changes
-        .iter()
-        .filter_map(|(id, due)| Some(millis(seen.get(id)?.since(*due))));
-    let waits: Samples = waits.collect();
+    let per_second = open_loop.per_second;
     let what = format!("change of an object to visible Observation at {per_second}/s");
-    let mut measured =
+    let measured =
         Measured::from_samples("followed-changes", &what, "ms", &waits, &Bar::p95(250.0));
-    measured.met = measured.met.map(|met| met && waits.len() == changes.len());
-    Ok(measured)
+    with_conditions(measured, &rig, &floor, &limit).await
+}
+
+/// Changes the object whose turn it is, and returns the id of that event.
+async fn change(objects: &Objects, number: u64) -> Result<String> {
+    let change = json!({ "data": { "value": number.to_string() } });
+    let name = format!("object-{:06}", number % CHANGING);
+    let object = objects.merge(CONFIGMAPS, &name, &change).await?;
+    let uid = text(&object, "/metadata/uid");
+    let version = text(&object, "/metadata/resourceVersion");
+    Ok(format!("object/{uid}/{version}"))
 }
 
 /// Creates objects with so many bytes each.
-async fn fill(rig: &Rig, count: u64, bytes: usize) -> Result<()> {
+async fn fill(objects: &Objects, count: u64, bytes: usize) -> Result<()> {
     let object = |number| {
         json!({
             "apiVersion": "v1", "kind": "ConfigMap", "data": { "data": "x".repeat(bytes) },
@@ -113,7 +117,7 @@ async fn fill(rig: &Rig, count: u64, bytes: usize) -> Result<()> {
         })
     };
     let created = futures::stream::iter(0..count)
-        .map(async |number| rig.load.create(CONFIGMAPS, &object(number)).await.map(drop));
+        .map(async |number| objects.create(CONFIGMAPS, &object(number)).await.map(drop));
     created.buffer_unordered(AT_ONCE).try_collect().await
 }
 
@@ -150,4 +154,34 @@ async fn follow(rig: &Rig, source: Value, max_per_minute: Option<u32>) -> Result
     })
     .await?;
     Ok(text(&made, "/metadata/uid").to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser as _;
+    use harness::process::binary_of_tests;
+
+    use super::*;
+    use crate::Cli;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    #[ignore = "needs kube-apiserver: make test-long"]
+    async fn changes_leave_the_warm_up_out_and_name_their_conditions() {
+        harness::program::install_crypto();
+        let scratch = tempfile::tempdir().unwrap();
+        let bench = Bench {
+            binary: binary_of_tests().unwrap(),
+            scratch: scratch.path().to_owned(),
+            ..Cli::parse_from(["loadtest"]).bench()
+        };
+        let open_loop = OpenLoop {
+            per_second: 10,
+            window: Window::seconds(1, 3),
+        };
+        let measured = Box::pin(changes(&bench, open_loop)).await;
+        let result = measured.map_err(|error| error.chain()).unwrap().result;
+        for part in ["(n = 30)", "bare client", "limit of writes", "apiserver v"] {
+            assert!(result.contains(part), "{result}");
+        }
+    }
 }

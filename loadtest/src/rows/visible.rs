@@ -17,6 +17,7 @@ use harness::{
 use kube::{Api, ResourceExt as _, runtime::watcher};
 use parking_lot::Mutex;
 
+use super::floor::{BARE, OpenLoop, SmallestLimit, with_conditions};
 use crate::{
     generator::{SendMode, Window},
     rig::{self, Bench, TIMEOUT, webhook},
@@ -33,11 +34,19 @@ pub(super) type Arrivals = Arc<Mutex<BTreeMap<String, Moment>>>;
 
 pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     let rig = bench.start(rig::Api::Real, 1).await?;
+    let bare = rig.load.in_namespace(BARE);
+    bare.create_namespace().await?;
+    let open_loop = OpenLoop {
+        per_second: PER_SECOND.into(),
+        window: WINDOW,
+    };
+    let floor = open_loop.floor(&bare, async |_| Ok(())).await?;
     let (seen, tasks) = (Arrivals::default(), Tasks::new());
     watch(&rig.load, &seen, &tasks);
     let mut sender = rig
         .create_endpoint(&webhook("load", None), CONNECTIONS)
         .await?;
+    let limit = SmallestLimit::watch(&rig, &tasks)?;
     let outcome = sender.send(SendMode::Open(PER_SECOND), WINDOW)?;
     all_seen(&seen, sender.ledger.acknowledged()).await?;
     rig.until_drained().await?;
@@ -45,20 +54,26 @@ pub(super) async fn measure(bench: &Bench) -> Result<Vec<Measured>> {
     // The list finds what a watch can't show: events with several Observations, and Observations that are gone.
     let counted = count_observations_of(&rig.load, &sender.ledger.targets).await?;
     let seen = numbers(&seen);
-    let waits = sender.ledger.since(0).filter_map(|(number, event)| {
+    let warm_up = open_loop.per_second * WINDOW.warm_up.as_secs();
+    let waits = sender.ledger.since(warm_up).filter_map(|(number, event)| {
         event.acknowledged?;
         Some(millis(seen.get(&number)?.since(event.sent)))
     });
     let what = "POST to visible Observation at 200/s, real kube-apiserver";
     let measured = Measured::from_samples("visible", what, "ms", &waits.collect(), &Bar::p95(50.0));
+    let measured = with_conditions(measured, &rig, &floor, &limit).await?;
     let measured = measured.without_errors(&outcome.errors);
     Ok(vec![measured.with_checks(&judge(&sender.ledger, &counted))])
 }
 
 /// Starts to record when the Observations of events appear in a watch.
 pub(super) fn watch(load: &Objects, seen: &Arrivals, tasks: &Tasks) {
+    watch_namespace(load, LOAD, seen, tasks);
+}
+
+pub(super) fn watch_namespace(objects: &Objects, namespace: &str, seen: &Arrivals, tasks: &Tasks) {
     let (seen, stop) = (Arc::clone(seen), tasks.token());
-    let api: Api<Observation> = Api::namespaced(load.client().clone(), LOAD);
+    let api: Api<Observation> = Api::namespaced(objects.client().clone(), namespace);
     tasks.spawn("watch", async move {
         let events = watcher(api, watcher::Config::default()).take_until(stop.cancelled());
         let mut events = std::pin::pin!(events);
