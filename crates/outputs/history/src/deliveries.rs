@@ -169,7 +169,6 @@ impl History {
     }
 
     pub(crate) fn has_unreplayed_letter(&self, record: RecordId) -> bool {
-        // A replay may have failed again. Finding that out reads on through all later dead letters.
         let has_failed_again = || !self.gateway.journal.unsettled(record).is_empty();
         let is_replayed = self.gateway.queues.is_replayed(record.position);
         is_replayed.is_some_and(|is_replayed| !is_replayed || has_failed_again())

@@ -188,9 +188,13 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
     /// Returns the unreplayed dead letters of queues or Ingestors with their events' times, without reading from disk.
     fn unreplayed_letters(&self, queues: &[QueueId]) -> Vec<(Millis, LetterId)>;
 
-    /// Returns the unhandled dead letters that may be those of a repeated event's copies: they are of its Ingestor and
-    /// of its millisecond. `own` is the event's first record.
-    fn unhandled_copies(&self, own: Position) -> Vec<LetterId>;
+    /// Returns the unreplayed dead letters in these queues that may be of the event with this time and this id, the
+    /// oldest first. The index has only a hash of the id.
+    fn letters_of_event(&self, queues: &[QueueId], at: Millis, event_id: &str) -> Vec<LetterId>;
+
+    /// Returns the unhandled dead letters that may be those of a repeated event's copies: they are of its Ingestor, of
+    /// its millisecond, and have the hash of its id. `own` is the event's first record.
+    fn unhandled_copies(&self, own: Position, event_id: &str) -> Vec<LetterId>;
 
     /// Returns whether all dead letters of the event at a position were replayed. `None`: it has none.
     fn is_replayed(&self, position: Position) -> Option<bool>;

@@ -28,7 +28,7 @@ impl OpenJournal {
 
     async fn revive_copies(&self, earlier: &EarlierDelivery) -> Result<(), AppendError> {
         let queues = &*self.queues;
-        for id in queues.unhandled_copies(earlier.record.position) {
+        for id in queues.unhandled_copies(earlier.record.position, &earlier.event_id) {
             let letter = self.dead_letters.letter(id).await;
             let is_revived =
                 |it: &DeadLetter| it.event.event_id == earlier.event_id && self.may_revive(it);

@@ -85,14 +85,13 @@ impl History {
             .iter()
             .map(|it| it.forward_queue(destination))
             .collect();
-        let times: BTreeSet<_> = events.iter().map(|it| it.event.accepted_at).collect();
-        let mut letters = self.gateway.queues.unreplayed_letters(&queues);
-        letters.retain(|(accepted_at, _)| times.contains(accepted_at));
-        letters.sort_by_key(|(_, id)| *id);
         let mut oldest = BTreeMap::new();
-        for (_, id) in letters {
-            if let Some(letter) = self.gateway.journal.letter(id).await {
-                oldest.entry(key_of(&letter.event)).or_insert(id.record);
+        for KeptEvent { event, .. } in events {
+            let index = &self.gateway.queues;
+            for id in index.letters_of_event(&queues, event.accepted_at, &event.event_id) {
+                if let Some(letter) = self.gateway.journal.letter(id).await {
+                    oldest.entry(key_of(&letter.event)).or_insert(id.record);
+                }
             }
         }
         oldest

@@ -5,7 +5,7 @@ use super::{
     engine::Engine,
     entry::OutcomeSummary,
     format::EntryLocation,
-    index::{DeadLetters, NewRecord},
+    index::{DeadLetters, NewRecord, letter_links::IdHash},
     stage::{Effect, MovedEntry, StagedBatch, StagedEntry, State, filtered, send_reply},
 };
 use crate::{EventOutcome, SubscriptionError};
@@ -22,9 +22,10 @@ impl State {
                 record,
                 kind,
                 failed_at,
+                id_hash,
             } = &entry.effect
             {
-                self.apply_withheld(record, *location, *kind, *failed_at);
+                self.apply_withheld(record, *location, *kind, *failed_at, *id_hash);
             }
             let Effect::Event(record) = &entry.effect else {
                 continue;
@@ -54,6 +55,7 @@ impl State {
         location: EntryLocation,
         kind: LetterKind,
         failed_at: Millis,
+        id_hash: IdHash,
     ) {
         self.release_reserved_space(record, location.len);
         let letters = DeadLetters {
@@ -61,6 +63,7 @@ impl State {
             accepted_at: record.accepted_at,
             failed_at,
             ingestor: record.ingestor,
+            id_hash,
             kind,
             replay_marks: vec![(0, false)],
             replay_of: record.origin.replayed_position(),
@@ -142,6 +145,7 @@ impl State {
                     epoch,
                     outcome,
                     replay_of,
+                    id_hash,
                     accepted_at,
                     failed_at,
                     reply,
@@ -155,6 +159,7 @@ impl State {
                             accepted_at,
                             failed_at,
                             ingestor,
+                            id_hash,
                             kind: LetterKind::of(&outcome.letters),
                             replay_marks: items.collect(),
                             replay_of,

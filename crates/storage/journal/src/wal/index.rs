@@ -20,6 +20,7 @@ use base::{
 mod epochs;
 mod id_files;
 pub(super) mod keys;
+pub(super) mod letter_links;
 pub(super) mod letter_notes;
 mod letter_room;
 mod letter_shelves;
@@ -36,6 +37,7 @@ mod tenants;
 
 use id_files::IdFiles;
 use keys::{IdempotencyKeys, KeySlot, NewKey};
+use letter_links::{IdHash, Links};
 use letter_notes::LetterNotes;
 use letter_room::LetterLimits;
 use letter_shelves::Shelves;
@@ -87,6 +89,7 @@ pub(super) struct DeadLetters {
     pub(super) accepted_at: Millis,
     pub(super) failed_at: Millis,
     pub(super) ingestor: u32,
+    pub(super) id_hash: IdHash,
     pub(super) kind: base::letter_kind::LetterKind,
     /// For each dead letter, the index of its item in the event, and whether it was replayed.
     pub(super) replay_marks: Vec<(u32, bool)>,
@@ -144,6 +147,7 @@ pub(super) struct Index {
     pub(super) subscribers_by_namespace: FastMap<Arc<str>, Vec<u32>>,
     pub(super) dead_letters: BTreeMap<u64, DeadLetters>,
     shelves: Shelves,
+    links: Links,
     pub(super) letter_notes: LetterNotes,
     pub(super) letter_count: u64,
     pub(super) letters_evicted: u64,
@@ -172,6 +176,7 @@ impl Index {
             subscribers_by_namespace: FastMap::default(),
             dead_letters: BTreeMap::new(),
             shelves: Shelves::new(options.min_letter_charge()),
+            links: Links::default(),
             letter_notes: LetterNotes::default(),
             letter_count: 0,
             letters_evicted: 0,

@@ -31,6 +31,19 @@ impl Engine {
         events.next().is_none().then_some(times)
     }
 
+    pub(super) fn letters_of_event(
+        &self,
+        queues: &[QueueId],
+        accepted_at: Millis,
+        event_id: &str,
+    ) -> Vec<LetterId> {
+        let index = &self.state().index;
+        let is_wanted = |owner| queues.iter().any(|it| index.ingestor_id(it) == Some(owner));
+        let found = index.letters_of_event(accepted_at, event_id).into_iter();
+        let found = found.filter(|(_, it)| is_wanted(it.ingestor));
+        found.map(|(id, _)| id).collect()
+    }
+
     pub(super) fn unreplayed_letters(&self, queues: &[QueueId]) -> Vec<(Millis, LetterId)> {
         let mut found = Vec::new();
         if queues.is_empty() {

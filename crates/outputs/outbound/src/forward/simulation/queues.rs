@@ -231,8 +231,12 @@ impl ForwardQueues for Queues {
             || self.real.lacks_room_for_letter(queue, position, letter)
     }
 
-    fn unhandled_copies(&self, own: Position) -> Vec<LetterId> {
-        self.real.unhandled_copies(own)
+    fn letters_of_event(&self, queues: &[QueueId], at: Millis, event_id: &str) -> Vec<LetterId> {
+        self.real.letters_of_event(queues, at, event_id)
+    }
+
+    fn unhandled_copies(&self, own: Position, event_id: &str) -> Vec<LetterId> {
+        self.real.unhandled_copies(own, event_id)
     }
 
     fn is_replay(&self, queue: &QueueId, position: Position) -> bool {

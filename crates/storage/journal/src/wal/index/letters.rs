@@ -12,9 +12,6 @@ use crate::{
 };
 use base::{LetterId, Millis, letter_kind::LetterKind};
 
-/// Number of positions in front of an event's own record that its copies can have: 8 Destinations, and the history.
-pub(super) const MAX_COPIES: u64 = 9;
-
 /// Item index that stands for a whole event. If it is replayed, all dead letters of the event count as replayed.
 const WHOLE_EVENT: u32 = u32::MAX;
 
@@ -41,6 +38,7 @@ impl Index {
             ingestor.letter_entries += 1;
         }
         self.shelves.add(position, &letters);
+        self.links.add(position, &letters);
         self.dead_letters.insert(position, letters);
     }
 
@@ -64,34 +62,35 @@ impl Index {
             && letters.is_some_and(|it| it.kind.is_in_share() && it.unreplayed_count() > 0)
     }
 
-    /// Returns the unhandled dead letters of the copies that an Ingestor has accepted in the same millisecond as the
-    /// event whose idempotency key is at `position`. A retried copy keeps that time.
-    pub(in crate::wal) fn unhandled_copies(&self, position: u64) -> Vec<LetterId> {
+    /// Returns the entries with unreplayed dead letters that may be of the event with this time and this id, the oldest
+    /// first. Replays, resends and moved copies keep both.
+    pub(in crate::wal) fn letters_of_event(
+        &self,
+        accepted_at: Millis,
+        event_id: &str,
+    ) -> Vec<(LetterId, &DeadLetters)> {
+        let entry = |position| {
+            let record = self.record_id(position);
+            let letters = self.dead_letters.get(&position)?;
+            let (index, _) = *letters
+                .replay_marks
+                .iter()
+                .find(|(_, replayed)| !replayed)?;
+            (letters.accepted_at == accepted_at).then_some((LetterId { record, index }, letters))
+        };
+        self.links.with_id(event_id).filter_map(entry).collect()
+    }
+
+    /// Returns the unhandled dead letters that may be those of the copies of the event whose idempotency key is at
+    /// `position`.
+    pub(in crate::wal) fn unhandled_copies(&self, position: u64, event_id: &str) -> Vec<LetterId> {
         let Some(key) = self.keys.by_position(position) else {
             return Vec::new();
         };
         let queues = self.forward_queues_of(key.ingestor);
-        // Most repeats are spared the search.
-        if !queues
-            .iter()
-            .any(|it| self.shelves.by_queue.contains_key(it))
-        {
-            return Vec::new();
-        }
-        let later = self
-            .dead_letters
-            .range(position.saturating_sub(MAX_COPIES)..);
-        let found = later.filter(|(_, it)| {
-            it.accepted_at == key.accepted_at
-                && queues.contains(&it.ingestor)
-                && it.kind.is_unhandled()
-                && it.unreplayed_count() > 0
-        });
-        let to_id = |(position, _): (&u64, _)| LetterId {
-            record: self.record_id(*position),
-            index: 0,
-        };
-        found.map(to_id).collect()
+        let found = self.letters_of_event(key.accepted_at, event_id).into_iter();
+        let found = found.filter(|(_, it)| queues.contains(&it.ingestor) && it.kind.is_unhandled());
+        found.map(|(id, _)| id).collect()
     }
 
     /// Removes the dead letters of the event at `position`, and frees their disk space. They share one journal entry,
@@ -101,6 +100,7 @@ impl Index {
             return;
         };
         self.shelves.remove(position, &entry);
+        self.links.remove(position, &entry);
         self.letter_count = self
             .letter_count
             .saturating_sub(to_u64(entry.replay_marks.len()));
@@ -170,23 +170,19 @@ impl Index {
     /// Returns the dead letters of an event that were not replayed yet. A replay creates a new event, which may fail
     /// too. The dead letters of such replays are included.
     pub(in crate::wal) fn unreplayed_letters(&self, position: u64) -> Vec<LetterId> {
-        // One pass finds all replays of replays, because a replay has a higher position than its original.
         let mut related_positions = BTreeSet::from([position]);
         let mut unreplayed = Vec::new();
-        for (position, letters) in self.dead_letters.range(position..) {
-            let is_replay = letters
-                .replay_of
-                .is_some_and(|origin| related_positions.contains(&origin));
-            if !is_replay && !related_positions.contains(position) {
+        while let Some(position) = related_positions.pop_first() {
+            related_positions.extend(self.links.replays_of(position));
+            let Some(letters) = self.dead_letters.get(&position) else {
                 continue;
-            }
-            related_positions.insert(*position);
+            };
             let not_replayed = letters
                 .replay_marks
                 .iter()
                 .filter(|(_, replayed)| !replayed);
             unreplayed.extend(not_replayed.map(|(index, _)| LetterId {
-                record: self.record_id(*position),
+                record: self.record_id(position),
                 index: *index,
             }));
         }

@@ -1,8 +1,11 @@
 //! Finds the records of one event that still wait, or are dead letters.
 
-use super::{Index, letters::MAX_COPIES};
+use super::Index;
 use crate::remains::{Remainder, RemainderState, StoredGroup};
 use base::Millis;
+
+/// Number of positions in front of an event's own record that its copies can have: 8 Destinations, and the history.
+const MAX_COPIES: u64 = 9;
 
 impl Index {
     /// Records of a neighbour from the same millisecond may be among them.

@@ -3,7 +3,7 @@
 use crate::wal::{
     entry::{self, CompactKey, DeadLetterEntry},
     format::{EntryHeader, EntryKind, EntryLocation},
-    index::{self, DeadLetters, Index, NewRecord, RecordKey, keys::NewKey},
+    index::{self, DeadLetters, Index, NewRecord, RecordKey, keys::NewKey, letter_links::IdHash},
 };
 use base::{Millis, SpecDigest, letter_kind::LetterKind};
 
@@ -139,6 +139,7 @@ fn apply_dead_letters(
             accepted_at: head.accepted_at,
             failed_at: stored.failed_at,
             ingestor,
+            id_hash: IdHash::of(head.event_id),
             kind: LetterKind::of(stored.letters.iter().map(|(letter, _)| letter)),
             replay_marks,
             replay_of: head.origin.replayed_position(),

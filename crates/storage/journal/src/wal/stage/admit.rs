@@ -231,10 +231,11 @@ impl Engine {
             offset,
             len,
             effect: match encoded.withheld {
-                Some((kind, failed_at)) => Effect::Withheld {
+                Some((kind, failed_at, id_hash)) => Effect::Withheld {
                     record,
                     kind,
                     failed_at,
+                    id_hash,
                 },
                 None => Effect::Event(record),
             },

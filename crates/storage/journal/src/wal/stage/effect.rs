@@ -7,7 +7,10 @@ use tokio::sync::oneshot;
 use super::amend;
 use crate::{
     EventOutcome, Fenced, SubscriptionError,
-    wal::{format::EntryLocation, index::NewRecord},
+    wal::{
+        format::EntryLocation,
+        index::{NewRecord, letter_links::IdHash},
+    },
 };
 use base::{Epoch, Holder, Millis, SpecDigest, letter_kind::LetterKind};
 
@@ -25,6 +28,7 @@ pub(in crate::wal) enum Effect {
         record: NewRecord,
         kind: LetterKind,
         failed_at: Millis,
+        id_hash: IdHash,
     },
     Amended(amend::Amendment),
     Spec {
@@ -44,6 +48,7 @@ pub(in crate::wal) enum Effect {
         outcome: Box<EventOutcome>,
         /// If the event is itself a replay: position of the event whose dead letter it replayed.
         replay_of: Option<u64>,
+        id_hash: IdHash,
         accepted_at: Millis,
         failed_at: Millis,
         reply: Reply,

@@ -8,7 +8,7 @@ use crate::{
     wal::{
         engine::Engine,
         entry::{self, DeadLetterEntry, StoredBody, StoredOrigin},
-        index::{self, RecordKey},
+        index::{self, RecordKey, letter_links::IdHash},
         recover::digest_prefix,
     },
 };
@@ -61,8 +61,8 @@ pub(in crate::wal) struct EncodedEvent {
     pub(super) may_replay_again: bool,
     /// True if the write that stores the event also ends it as filtered.
     pub(super) is_filtered: bool,
-    /// Set if `head` begins with a dead letter, which has this kind and time.
-    pub(super) withheld: Option<(LetterKind, Millis)>,
+    /// Set if `head` begins with a dead letter, which has this kind and time, and is of this event.
+    pub(super) withheld: Option<(LetterKind, Millis, IdHash)>,
 }
 
 /// A [`Group`] that is ready for the next group commit.
@@ -125,7 +125,7 @@ impl EncodedEvent {
         })
     }
 
-    fn withhold(&mut self, letter: &Letter, now: Millis) {
+    fn withhold(&mut self, letter: &Letter, event_id: &str, now: Millis) {
         let mut head = take_buffer(self.head.len() + letter.message.len());
         entry::put_dead_letters(&mut head, &DeadLetterEntry::withheld(letter.clone(), now));
         head.extend_from_slice(&self.head);
@@ -133,7 +133,7 @@ impl EncodedEvent {
         give_buffer_back(std::mem::replace(&mut self.head, head));
         // Only the entry of an event can have an idempotency key.
         self.key = None;
-        self.withheld = Some((LetterKind::of([letter]), now));
+        self.withheld = Some((LetterKind::of([letter]), now, IdHash::of(event_id)));
     }
 
     pub(super) const fn payload_len(&self) -> usize {
@@ -185,7 +185,7 @@ impl Engine {
             let (_, body) = previous.get_or_insert_with(|| (identity, stored_body(event)));
             let mut encoded = EncodedEvent::new(event, body.clone(), may_replay_again, max_bytes)?;
             if let Some(letter) = group.letter_for(&event.ingestor) {
-                encoded.withhold(letter, self.clock.now());
+                encoded.withhold(letter, &event.event_id, self.clock.now());
             }
             Ok::<_, AppendError>(encoded)
         };

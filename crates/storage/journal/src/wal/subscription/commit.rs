@@ -12,7 +12,7 @@ use crate::{
         commit_result::CommitResult,
         entry::{self, DeadLetterEntry},
         format::{ENTRY_HEADER_LEN, EntryKind, EntryLocation},
-        index::to_u64,
+        index::{letter_links::IdHash, to_u64},
         read::{ReadResult, read_entries},
         stage::{Effect, deferral::Urgency, shares::is_large},
     },
@@ -244,12 +244,13 @@ impl WalSubscription {
                 to_u64(ENTRY_HEADER_LEN + payload.len());
         }
         let (reply, answer) = oneshot::channel();
+        let head = entry::read_event_head(event);
         let effect = Effect::DeadLetters {
             ingestor: ingestor_id,
             epoch: queue.epoch,
             outcome: Box::new(outcome.clone()),
-            replay_of: entry::read_event_head(event)
-                .and_then(|head| head.origin.replayed_position()),
+            id_hash: IdHash::of(head.as_ref().map_or("", |head| head.event_id)),
+            replay_of: head.and_then(|head| head.origin.replayed_position()),
             accepted_at: queued.accepted_at,
             failed_at,
             reply,

@@ -348,6 +348,12 @@ impl ForwardQueues for WalForwardQueues {
         self.subscription.engine.unreplayed_letters(queues)
     }
 
+    fn letters_of_event(&self, queues: &[QueueId], at: Millis, event_id: &str) -> Vec<LetterId> {
+        self.subscription
+            .engine
+            .letters_of_event(queues, at, event_id)
+    }
+
     fn cancel_letter<'a>(
         &'a self,
         position: Position,
@@ -356,12 +362,12 @@ impl ForwardQueues for WalForwardQueues {
         cancel::cancel_letter(&self.subscription.engine, position.0, remark).boxed()
     }
 
-    fn unhandled_copies(&self, own: Position) -> Vec<LetterId> {
+    fn unhandled_copies(&self, own: Position, event_id: &str) -> Vec<LetterId> {
         self.subscription
             .engine
             .state()
             .index
-            .unhandled_copies(own.0)
+            .unhandled_copies(own.0, event_id)
     }
 
     fn is_replayed(&self, position: Position) -> Option<bool> {

@@ -1,6 +1,7 @@
 //! Tests that namespaces share the room for dead letters, and that discarded ones stay away.
 
 mod keeping;
+mod links;
 
 use std::time::Duration;
 
