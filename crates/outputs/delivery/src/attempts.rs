@@ -28,6 +28,7 @@ const MAX_EVENT_ID_BYTES: usize = 256;
 pub struct AttemptLine {
     /// It stands first, so that [`accepted_at_of`] needs no parser.
     pub accepted_at: i64,
+    /// It stands second, for [`plain_event_id_of`].
     pub event_id: String,
     pub destination: String,
     pub number: u32,
@@ -95,6 +96,16 @@ pub fn accepted_at_of(line: &[u8]) -> Option<Millis> {
     let rest = line.strip_prefix(br#"{"acceptedAt":"#)?;
     let digits = rest.split(|byte| *byte == b',').next()?;
     Some(Millis(str::from_utf8(digits).ok()?.parse().ok()?))
+}
+
+/// Reads the event's id at the beginning of a line. `None`: only a parser can tell, as if the id has an escape.
+#[must_use]
+pub fn plain_event_id_of(line: &[u8]) -> Option<&str> {
+    let rest = line.splitn(2, |byte| *byte == b',').nth(1)?;
+    let rest = rest.strip_prefix(br#""eventId":""#)?;
+    let end = rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
+    let (id, rest) = rest.split_at(end);
+    str::from_utf8(id).ok().filter(|_| rest.starts_with(b"\""))
 }
 
 impl AttemptLine {
@@ -312,6 +323,26 @@ mod tests {
             .collect();
         assert_eq!(numbers, [1, 2, 3, 4, 5, 8, 16, 32, 40]);
         assert_eq!(accepted_at_of(&text), Some(Millis(1_800_000_000_000)));
+    }
+
+    #[test]
+    fn an_id_is_read_without_a_parser_unless_it_has_an_escape() {
+        for (id, is_plain) in [
+            ("entry/7", true),
+            ("a,b: é", true),
+            ("", true),
+            ("a\"b", false),
+            ("a\\", false),
+            ("\n", false),
+        ] {
+            let attempt = AttemptLine {
+                event_id: id.to_owned(),
+                ..failure(1)
+            };
+            let line = attempt.to_line();
+            assert_eq!(plain_event_id_of(&line), is_plain.then_some(id));
+        }
+        assert_eq!(plain_event_id_of(br#"{"acceptedAt":1,"eventId":"to"#), None);
     }
 
     #[test]

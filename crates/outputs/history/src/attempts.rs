@@ -1,7 +1,7 @@
 //! Reads the attempts of events from their files, with little memory however large those are.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap, HashSet},
     io,
     ops::Range,
     sync::LazyLock,
@@ -18,7 +18,7 @@ use crate::{
 };
 use admin::history::{Attempt, UserChange};
 use base::{Event, Millis};
-use delivery::attempts::{AttemptLine, accepted_at_of, stored_event_id};
+use delivery::attempts::{AttemptLine, accepted_at_of, plain_event_id_of, stored_event_id};
 
 /// Size of one read. No intact line is nearly as long.
 const CHUNK_BYTES: u64 = 256 * 1_024;
@@ -55,7 +55,9 @@ pub(crate) struct AttemptSummary {
 /// Collects the attempts of some events from lines in any order.
 #[derive(Debug)]
 pub(crate) struct AttemptCollector {
+    /// These two spare other events' lines the parser. The entries of a batch share their time.
     times: BTreeSet<Millis>,
+    ids: HashSet<String>,
     by_event: HashMap<EventKey, BTreeMap<String, AttemptSummary>>,
     /// Number of attempts that are kept of each delivery.
     max_attempts: usize,
@@ -69,6 +71,7 @@ impl AttemptCollector {
                 .keys()
                 .map(|(accepted_at, _)| *accepted_at)
                 .collect(),
+            ids: by_event.keys().map(|(_, id)| id.clone()).collect(),
             by_event,
             max_attempts,
         }
@@ -76,7 +79,8 @@ impl AttemptCollector {
 
     /// Takes note of a line, unless it is damaged or another event's.
     pub(crate) fn add(&mut self, line: &[u8]) {
-        let is_wanted = accepted_at_of(line).is_some_and(|at| self.times.contains(&at));
+        let is_wanted = accepted_at_of(line).is_some_and(|at| self.times.contains(&at))
+            && plain_event_id_of(line).is_none_or(|id| self.ids.contains(id));
         let Some(line) = is_wanted.then(|| AttemptLine::parse(line)).flatten() else {
             return;
         };
