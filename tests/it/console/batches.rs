@@ -38,7 +38,7 @@ fn ids_of(events: &[Value]) -> Vec<&str> {
 }
 
 #[tokio::test]
-#[ignore = "pages through 1,500 events twice: make test-long"]
+#[ignore = "pages through 1,500 events three times: make test-long"]
 async fn pages_neither_skip_nor_repeat_the_entries_of_simultaneous_batches() {
     let (_dir, dev, console) = Console::in_dev(&["--replicas=1"]).await;
     let client = dev.client().await;
@@ -72,4 +72,14 @@ async fn pages_neither_skip_nor_repeat_the_entries_of_simultaneous_batches() {
     let siblings = Vec::from_iter(all.iter().filter(is_sibling).cloned());
     let linked = console.rows(&json!({ "id": entry["requestId"] })).await;
     assert_eq!(ids_of(&linked), ids_of(&siblings));
+
+    // A command changes nothing while a history lags, so it is repeated.
+    eventually("all entries are dead letters", async || {
+        dev.run("cancel -n shop --all --yes", "").await;
+        printed(&dev, "--waiting").await.is_empty()
+    })
+    .await;
+    let failed = json!({ "outcomes": ["failed"] });
+    assert_eq!(ids_of(&console.rows(&failed).await), ids);
+    assert_eq!(ids_of(&printed(&dev, "--failed").await), ids[1_400..]);
 }

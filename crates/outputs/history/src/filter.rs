@@ -8,17 +8,18 @@ use std::{
 use crate::{
     KeptEvent, Refusal,
     attempts::{WebhookIds, key_of},
+    event::to_timestamp,
     store::FileView,
     without_payloads,
 };
 use admin::{
-    history::{Delivery, Outcome, Progress, Selection},
+    history::{Delivery, Outcome, Place, Places, Progress, Selection},
     search_terms::{TypeFilter, text_term},
     sessions::Scope,
     undelivered::senders_id,
     wire::parse_record_id,
 };
-use base::{LogId, Millis, Position};
+use base::{Event, LogId, Millis, Position};
 use decide::{
     forward::{Condition, webhook_id},
     text::clip,
@@ -34,6 +35,7 @@ pub(crate) struct Filter {
     namespace: String,
     source: String,
     pub(crate) times: Range<Millis>,
+    places: Option<Box<Places>>,
     condition: Option<Condition>,
     /// In lower case.
     text: Option<String>,
@@ -134,6 +136,7 @@ impl Filter {
             namespace: namespace.to_owned(),
             source: name.to_owned(),
             times: since..selection.until.map_or(Millis(i64::MAX), millis),
+            places: selection.places.clone(),
             condition,
             text: selection.contains.as_deref().map(text_term),
             searches_payloads: true,
@@ -165,6 +168,12 @@ impl Filter {
 
     pub(crate) fn includes_time(&self, accepted_at: Millis) -> bool {
         self.times.contains(&accepted_at)
+    }
+
+    /// `ingestor` is a name without its namespace.
+    pub(crate) fn includes_place(&self, ingestor: &str, event: &Event) -> bool {
+        let place = || Place::of(to_timestamp(event.accepted_at), ingestor, &event.event_id);
+        self.places.as_ref().is_none_or(|it| it.contains(&place()))
     }
 
     /// Returns the text to look for, if it could be a `webhook-id`. A part of one would match by chance.
@@ -248,7 +257,7 @@ impl Filter {
             }
             crate::recent::mentions(event, request_id, text)
         };
-        if !self.includes_time(event.accepted_at) {
+        if !self.includes_time(event.accepted_at) || !self.includes_place(&self.source, event) {
             return false;
         }
         progress.searched += u64::from(self.is_for_erasure);

@@ -53,6 +53,10 @@ struct Candidate {
 }
 
 impl Candidate {
+    fn ingestor_name(&self) -> &str {
+        self.ingestor.split_once('/').unwrap_or_default().1
+    }
+
     fn matches_id(&self, id: Option<&str>, with_replayed: bool) -> bool {
         let is_of_event = |id| {
             is_event_id(&self.kept.event.event_id, id)
@@ -103,6 +107,9 @@ impl<'a> Undelivered<'a> {
         };
         let is_for_erasure = self.scope.is_for_erasure;
         candidates.retain(|it| it.matches_id(request.id.as_deref(), is_for_erasure));
+        let count = candidates.len();
+        candidates.retain(|it| filter.includes_place(it.ingestor_name(), &it.kept.event));
+        let has_passed_over = candidates.len() < count;
         if selection.outcome == Some(Outcome::Failed) {
             self.mark_arrived(&mut candidates).await;
         } else if !is_for_erasure {
@@ -122,6 +129,7 @@ impl<'a> Undelivered<'a> {
             answer.events.iter_mut().for_each(without_payloads::strip);
         }
         answer.next = answer.next.or(next);
+        answer.has_passed_over = has_passed_over;
         Ok(answer)
     }
 
@@ -231,6 +239,7 @@ fn answer_with_matches(
         next,
         failures: progress.failures,
         searched: progress.searched,
+        has_passed_over: false,
         first_failure: progress.first_failure,
     }
 }

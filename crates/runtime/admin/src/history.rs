@@ -3,6 +3,7 @@
 
 mod deliveries;
 mod live;
+mod places;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use jiff::Timestamp;
@@ -13,6 +14,7 @@ use sha2::{Digest as _, Sha256};
 pub use self::{
     deliveries::{Attempt, Delivery, Outcome, UserChange},
     live::{LiveAnswer, LiveRequest},
+    places::{Place, Places},
 };
 use base::{Event, IngestorUid, Millis, Origin, PackedHeaders, PayloadDigest, SpecDigest};
 
@@ -51,6 +53,9 @@ pub struct Selection {
     /// Types with commas between them, in which `*` stands for any text. It replaces `type`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub types: Option<String>,
+    /// Part of the order of a list in which the event is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub places: Option<Box<Places>>,
 }
 
 /// Asks for the next events of a selection, the newest first.

@@ -55,16 +55,12 @@ pub(super) struct HistorySearch<'a> {
 }
 
 impl Source {
-    /// Takes note of where an answer has ended. Returns the time from which the source is complete if it stops early.
-    fn advance(
-        &mut self,
-        asked_floor: Option<Timestamp>,
-        last: Option<Timestamp>,
-    ) -> Option<Timestamp> {
-        let floor = self.newest.floor()?;
-        if self.cursor.is_some() && last.is_some_and(|it| it < floor) {
+    /// Takes note of where an answer has ended. Returns the place from which the source is complete if it stops early.
+    fn advance(&mut self, asked_floor: Option<Cursor>, last: Option<Timestamp>) -> Option<Cursor> {
+        let floor = self.newest.last_needed()?;
+        if self.cursor.is_some() && last.is_some_and(|it| it < floor.time()) {
             self.cursor = None;
-            return Some(floor);
+            return Some(floor.clone());
         }
         asked_floor
     }
@@ -102,6 +98,7 @@ impl JournalSearch {
         search.selection.ingestor =
             format!("{}/{}", client.namespace().unwrap_or_default(), first.name);
         search.cursor = first.cursor;
+        search.selection.places = first.newest.wanted_places(query.before());
         if let Some(floor) = first.newest.floor() {
             (search.selection.since, search.limit) = (Some(floor), None);
         }
@@ -203,8 +200,9 @@ impl<'a> HistorySearch<'a> {
             let count = pages.len().min(journal.sources.len());
             let asked: Vec<_> = journal.sources.drain(..count).collect();
             for (mut source, page) in asked.into_iter().zip(pages) {
-                let asked_floor = source.newest.floor();
+                let asked_floor = source.newest.last_needed().cloned();
                 let events = finder.take_page(index, &mut source, page, query);
+                source.newest.look_for_batch(&events);
                 // Newer events can lie in front of a batch's entry, so its time says nothing about them.
                 let last = events
                     .last()
@@ -218,7 +216,7 @@ impl<'a> HistorySearch<'a> {
                     }
                 }
                 if let Some(floor) = source.advance(asked_floor, last) {
-                    finder.report.stop_at(Cursor::before(floor));
+                    finder.report.stop_at(floor);
                 }
                 if source.cursor.is_some() {
                     let place = journal

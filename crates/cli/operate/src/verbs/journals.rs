@@ -13,7 +13,7 @@ use super::{
 use crate::process::Client;
 use admin::{
     history::{KeptRequest, Outcome},
-    undelivered::ListRequest,
+    undelivered::{ListAnswer, ListRequest},
 };
 use command::Failure;
 
@@ -26,28 +26,37 @@ struct Listing<'a> {
     client: &'a Client,
     request: ListRequest,
     newest: Newest,
-    /// True once it has the newest events, and all others of their oldest millisecond.
+    /// True once it has the newest events.
     has_newest: bool,
 }
 
 impl Listing<'_> {
-    /// Takes the `wanted` events of an answer, and prepares the next request. `times` are those of all its events.
-    fn advance(&mut self, wanted: &[KeptRequest], times: &[Timestamp], next: Option<String>) {
+    /// Leaves an answer only its wanted events, and prepares the next request.
+    fn advance(
+        &mut self,
+        answer: &mut ListAnswer,
+        is_wanted: impl Fn(&KeptRequest) -> bool,
+        query: &Query,
+    ) {
         let was_at_floor = self.newest.floor().is_some();
-        for event in wanted {
+        let oldest = answer.events.iter().map(|it| it.accepted_at).min();
+        self.newest.look_for_batch(&answer.events);
+        answer.events.retain(is_wanted);
+        for event in &answer.events {
             self.newest.add(event);
         }
-        self.request.cursor = next;
+        self.request.cursor = answer.next.take();
+        self.request.selection.places = self.newest.wanted_places(query.before());
         let Some(floor) = self.newest.floor() else {
             return;
         };
         let is_at_end = self.request.cursor.is_none();
         self.has_newest = if self.request.newest.is_some() {
             // Dead letters come in the order of their times.
-            was_at_floor && is_at_end || !is_at_end && times.iter().any(|at| *at < floor)
+            was_at_floor && is_at_end || !is_at_end && oldest.is_some_and(|at| at < floor)
         } else {
             // A backlog can have millions of events, so it is left at the first stretch without a newer one.
-            was_at_floor && (is_at_end || times.is_empty())
+            was_at_floor && (is_at_end || oldest.is_none() && !answer.has_passed_over)
         };
         self.request.selection.since = Some(floor);
     }
@@ -57,6 +66,7 @@ impl Listing<'_> {
         let mut request = self.request.clone();
         let selection = &mut request.selection;
         (selection.since, selection.contains, selection.condition) = (None, None, None);
+        selection.places = None;
         request.newest = request.newest.map(|_| 1);
         // The search's own next request reports a failure.
         let answer = self.client.undelivered(&request).await.ok()?;
@@ -65,8 +75,8 @@ impl Listing<'_> {
 
     /// Returns the place up to which it is complete, if it may stop there.
     async fn stop(&self, query: &Query) -> Option<Cursor> {
-        if let Some(floor) = self.newest.floor() {
-            return self.has_newest.then(|| Cursor::before(floor));
+        if let Some(floor) = self.newest.last_needed() {
+            return self.has_newest.then(|| floor.clone());
         }
         self.request.cursor.as_ref()?;
         let late = query.page.as_ref().filter(|it| it.is_late())?;
@@ -138,19 +148,16 @@ impl Finder {
                         join_all(open.iter().map(|it| it.client.undelivered(&it.request))).await;
                     for (listing, result) in open.iter_mut().zip(results) {
                         let report = &mut self.report;
-                        let answer = report
+                        let mut answer = report
                             .answer((listing.index, listing.client), result)?
                             .unwrap_or_default();
                         report
                             .notes
-                            .add_failures(answer.failures, answer.first_failure);
+                            .add_failures(answer.failures, answer.first_failure.take());
                         report.searched += answer.searched;
                         report.unjudged += answer.failures;
-                        let mut events = answer.events;
-                        let times: Vec<_> = events.iter().map(|it| it.accepted_at).collect();
-                        events.retain(is_wanted);
-                        listing.advance(&events, &times, answer.next);
-                        for event in events {
+                        listing.advance(&mut answer, is_wanted, query);
+                        for event in answer.events {
                             each(listing.index, event);
                         }
                     }

@@ -21,7 +21,10 @@ use super::{
     list::narrowed,
     name_of,
 };
-use admin::{history::KeptRequest, wire::parse_record_id};
+use admin::{
+    history::{KeptRequest, Place},
+    wire::parse_record_id,
+};
 use base::time::Clock;
 use command::Failure;
 
@@ -38,11 +41,7 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 
 /// A place in the order of events. A page has the events before it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Cursor {
-    time: Timestamp,
-    /// Orders the events of one millisecond. Empty: before all of them.
-    key: String,
-}
+pub struct Cursor(Place);
 
 /// Some events, the newest first.
 #[derive(Debug)]
@@ -70,18 +69,14 @@ impl Cursor {
     /// Returns an event's place, which its copies share.
     #[must_use]
     pub fn of(event: &KeptRequest) -> Self {
-        Self {
-            time: event.accepted_at,
-            key: format!("{} {}", name_of(&event.ingestor), event.event_id),
-        }
+        let ingestor = name_of(&event.ingestor);
+        Self(Place::of(event.accepted_at, ingestor, &event.event_id))
     }
 
     /// Returns the place in front of all events of a millisecond.
-    pub(super) const fn before(time: Timestamp) -> Self {
-        Self {
-            time,
-            key: String::new(),
-        }
+    const fn before(time: Timestamp) -> Self {
+        let key = String::new();
+        Self(Place { time, key })
     }
 
     /// Returns the place behind all events of a millisecond.
@@ -90,21 +85,25 @@ impl Cursor {
     }
 
     pub(super) const fn time(&self) -> Timestamp {
-        self.time
+        self.0.time
+    }
+
+    pub(super) fn to_place(&self) -> Place {
+        self.0.clone()
     }
 
     /// Returns the earliest time at which no event is before it.
     fn end(&self) -> Timestamp {
-        if self.key.is_empty() {
-            return self.time;
+        if self.0.key.is_empty() {
+            return self.time();
         }
-        Self::after(self.time).time
+        Self::after(self.time()).time()
     }
 }
 
 impl fmt::Display for Cursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}_{}", self.time.as_millisecond(), self.key)
+        write!(f, "{}_{}", self.time().as_millisecond(), self.0.key)
     }
 }
 
@@ -116,7 +115,7 @@ impl FromStr for Cursor {
             let (millis, key) = text.split_once('_')?;
             let time = Timestamp::from_millisecond(millis.parse().ok()?).ok()?;
             let key = key.to_owned();
-            Some(Self { time, key })
+            Some(Self(Place { time, key }))
         };
         parse().ok_or("the link names no page of events: search again, from the first page")
     }
@@ -132,15 +131,19 @@ impl Bounds {
     /// Returns where the next page goes on if a source pauses at `reached`. `None`: it would begin as this one has.
     pub(super) fn pause_at(&self, reached: Timestamp) -> Option<Cursor> {
         let cursor = Cursor::after(reached.checked_add(DISORDER).ok()?);
-        (cursor.time < self.newest).then_some(cursor)
+        (cursor.time() < self.newest).then_some(cursor)
     }
 }
 
 impl Query {
+    /// Returns the place from which on earlier pages have the events.
+    pub(super) fn before(&self) -> Option<&Cursor> {
+        self.page.as_ref()?.before.as_ref()
+    }
+
     /// Returns false for an event that an earlier page has.
     pub(super) fn is_on_page(&self, event: &KeptRequest) -> bool {
-        let before = self.page.as_ref().and_then(|it| it.before.as_ref());
-        before.is_none_or(|it| Cursor::of(event) < *it)
+        self.before().is_none_or(|it| Cursor::of(event) < *it)
     }
 }
 
@@ -160,7 +163,7 @@ impl Page {
         oldest_first.reverse();
         Self {
             events: oldest_first,
-            searched_back_to: older.as_ref().filter(|_| !is_full).map(|it| it.time),
+            searched_back_to: older.as_ref().filter(|_| !is_full).map(Cursor::time),
             older,
         }
     }

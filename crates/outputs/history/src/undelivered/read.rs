@@ -25,7 +25,7 @@ use decide::forward::{
     query_of_copy,
 };
 
-/// Number of waiting events that one request looks up in the journal's index, without yielding.
+/// Number of events that one request looks up in the journal's index. For waiting ones, it doesn't yield meanwhile.
 const MAX_LOOKUPS: usize = 2_048;
 
 /// Number of dead letters that are listed at once. The journal reads each from disk.
@@ -148,9 +148,11 @@ impl Undelivered<'_> {
             wanted.keys().filter_map(|it| newest(it, cursor)).collect();
         let mut chosen: BTreeMap<QueueId, Vec<Position>> = BTreeMap::new();
         let (mut lookups, mut count, mut bytes) = (0, 0, 0);
-        // A search by content drops most of what it reads.
-        let is_search =
-            request.id.is_some() || !filter.whole_ids.is_empty() || request.searches_payloads();
+        // A search by content, or within a batch, drops most of what it reads.
+        let is_search = request.id.is_some()
+            || !filter.whole_ids.is_empty()
+            || request.searches_payloads()
+            || request.selection.places.is_some();
         while lookups < MAX_LOOKUPS
             && (is_search || count < MAX_EVENTS)
             && bytes < MAX_BYTES
@@ -248,9 +250,12 @@ impl Undelivered<'_> {
         letters.sort_by_key(|(at, _)| *at);
         letters.reverse();
         let cursor = |at: Millis, name| format!("{}@{name}", at.0);
-        Ok(self
-            .read_indexed(request, &letters, count.min(MAX_EVENTS), cursor)
-            .await)
+        // Within a batch, most of what is read is dropped.
+        let count = match request.selection.places {
+            Some(_) => MAX_LOOKUPS,
+            None => count.min(MAX_EVENTS),
+        };
+        Ok(self.read_indexed(request, &letters, count, cursor).await)
     }
 
     /// Returns the unreplayed dead letters of a request's queues and times, by their ids.
