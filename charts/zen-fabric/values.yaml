@@ -170,8 +170,8 @@ gateway:
     interval: 50ms
     # Format in which the store is written: empty or 3. Gateways raise older journals to it (docs/store.md#formats).
     format: ""
-    # Compress uploads and bodies. The sizes of objects then reveal a little about their content
-    # (docs/security.md).
+    # Compress each body alone, and upload an event's copies as one. The sizes of objects then show how well a body
+    # compresses (docs/security.md).
     compression: true
   # Stores of other clusters by name, such as {eu: "s3://acme-dublin/eu?region=eu-west-1"}. When such a cluster is lost,
   # `zen-fabric recover eu` moves its waiting events here. Listing one moves nothing (docs/recovery.md).

@@ -373,7 +373,7 @@ settings! {
         "store-interval" GATEWAY "TIME" => interval: Duration = Duration::from_millis(50),
         /// Format in which the store is written. Only 3 is possible, and gateways raise older journals to it
         "store-format" GATEWAY "NUMBER" => format: Option<u8> = None,
-        /// lz4 or off. The sizes of compressed objects reveal a little about their content
+        /// lz4 compresses each body alone, and sizes show how well. off keeps bodies plain in the store
         "store-compression" GATEWAY "CODEC" =>
             compression: StoreCompression = StoreCompression::Lz4,
         /// Name of this gateway's own journal in the store; default: the host's name

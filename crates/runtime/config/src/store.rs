@@ -41,7 +41,7 @@ impl Value for StoreMode {
     }
 }
 
-/// Says how a gateway compresses what it uploads, and the bodies in a stored journal.
+/// Says whether a stored journal compresses bodies and checkpoints, and uploads what an event's copies repeat only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreCompression {
     Lz4,
