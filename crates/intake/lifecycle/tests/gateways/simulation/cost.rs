@@ -2,13 +2,15 @@
 
 use std::{sync::Arc, time::Duration};
 
-use base::testing::simulation::with_mistakes;
+use base::testing::{seeded::Seeded, simulation::with_mistakes};
+use http::Request;
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::{
-    cluster::{BANK, HOOK},
+    cluster::{API_KEY, BANK, HOOK},
     fleet::Fleet,
-    traffic::SMALL,
+    traffic::{SMALL, path},
 };
 use journal::port::Log as _;
 
@@ -111,5 +113,46 @@ fn checkpoints_upload_neither_delivered_events_nor_a_history_again() {
         assert_eq!(first / BODY, EVENTS, "only the history has the bodies");
         let second = block_bytes(Requests::during(fleet, send(SMALL, 20)).await);
         assert!((1..BODY / 4).contains(&second), "{second} bytes");
+    });
+}
+
+/// Sends one batch with an entry for each text. Returns the bytes of all commits until the history has its parts.
+async fn commit_bytes_of_batch(fleet: &Fleet, texts: &[String]) -> usize {
+    let entry = |text| {
+        json!(format!(
+            "{} of customer {text}",
+            fleet.new_event(BANK, HOOK)
+        ))
+    };
+    let body = json!({ "events": Vec::from_iter(texts.iter().map(entry)) }).to_string();
+    let request = Request::post(path(BANK, HOOK))
+        .header("content-type", "application/json")
+        .header("x-api-key", API_KEY);
+    let sending = async {
+        let pod = fleet.pod(0);
+        let accepting = pod
+            .gateway
+            .accept(request.body(body.into()).unwrap(), "batch");
+        pod.process.run(accepting).await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+    };
+    let requests = Requests::during(fleet, sending).await;
+    requests.writes("/commit-").iter().sum()
+}
+
+#[test]
+fn equal_and_different_parts_are_uploaded_once_for_all_queues_and_once_for_the_history() {
+    const PARTS: usize = 6;
+    const BYTES: usize = 16 << 10;
+    with_fleet_of(config::Config::default(), async |fleet| {
+        fleet.world().cluster.split_batches_of(HOOK);
+        sleep(Duration::from_secs(10)).await;
+        let mut random = Seeded::new(1);
+        let equal = vec![random.text(BYTES); PARTS];
+        let different = Vec::from_iter((0..PARTS).map(|_| random.text(BYTES)));
+        for texts in [equal, different] {
+            let bytes = commit_bytes_of_batch(fleet, &texts).await;
+            assert_eq!(bytes / (PARTS * BYTES), 2, "{bytes} bytes");
+        }
     });
 }
