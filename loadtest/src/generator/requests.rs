@@ -26,19 +26,15 @@ pub(crate) struct Requests {
 impl Requests {
     /// Prepares requests to a path, signed as GitHub does.
     pub(crate) fn github(path: &str) -> Self {
-        Self::github_of_size(path, BYTES)
+        Self::github_with(path, |number| body(number, BYTES))
     }
 
-    pub(crate) fn github_of_size(path: &str, body_bytes: usize) -> Self {
-        Self::github_with(path, |number| body(number, body_bytes))
-    }
-
-    /// Like [`Requests::github_of_size`], with bodies that list commits, and that compress no better than real ones.
+    /// Like [`Requests::github`], with bodies that list commits, and that compress no better than real ones.
     pub(crate) fn github_varied(path: &str, body_bytes: usize) -> Self {
         Self::github_with(path, |number| varied_body(number, body_bytes))
     }
 
-    /// Like [`Requests::github_of_size`], with bodies that a journal stores at their full size.
+    /// Like [`Requests::github`], with bodies that a journal stores at their full size.
     pub(crate) fn github_incompressible(path: &str, body_bytes: usize) -> Self {
         Self::github_with(path, |number| incompressible_body(number, body_bytes))
     }

@@ -17,7 +17,7 @@ use crate::{
 
 const BODY_BYTES: usize = 8 * 1_024;
 
-/// Events in one turn. Those of all turns take 0.8 GiB of the history.
+/// Events in one turn. Those of all turns take at most 0.8 GiB of the history.
 const EVENTS: u64 = 30_000;
 
 pub(crate) async fn measure(bench: &Bench) -> Result<Measured> {
@@ -28,7 +28,7 @@ pub(crate) async fn measure(bench: &Bench) -> Result<Measured> {
     rig.load.create(DESTINATIONS, &destination).await?;
     let mut ingestor = forwarder("init", &["service"]);
     ingestor["spec"]["output"]["keepFor"] = json!("72h");
-    let requests = Requests::github_of_size(&path_of("init"), BODY_BYTES);
+    let requests = Requests::github_varied(&path_of("init"), BODY_BYTES);
     let sender = rig.create_tls_endpoint(&ingestor, CONNECTIONS, requests, client);
     let (mut sender, mut cost) = (sender.await?, Cost::default());
     for _ in 0..TURNS {

@@ -73,7 +73,7 @@ async fn with_tls_and_history(bench: &Bench) -> Result<()> {
     let output = &mut ingestor["spec"]["output"];
     output["keepFor"] = json!("72h");
     output["destinations"][0]["when"] = json!("headers['x-github-event'] == 'push'");
-    let requests = Requests::github_of_size(&path_of("kept"), 8 * 1_024);
+    let requests = Requests::github_varied(&path_of("kept"), 8 * 1_024);
     let sender = rig.create_tls_endpoint(&ingestor, CONNECTIONS, requests, client);
     let mut sender = sender.await?;
     Cost::default()
