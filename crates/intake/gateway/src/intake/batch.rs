@@ -8,6 +8,7 @@
 //! ```
 
 mod deliver;
+mod rounds;
 mod store;
 
 use std::{sync::Arc, time::Instant};
@@ -15,7 +16,7 @@ use std::{sync::Arc, time::Instant};
 use futures::FutureExt as _;
 use tracing::Instrument as _;
 
-pub(crate) use self::store::HANDED_OVER_BYTES;
+pub(crate) use self::rounds::HANDED_OVER_BYTES;
 use super::{
     Intake,
     deliver::VerifiedRequest,
@@ -47,7 +48,7 @@ pub(super) struct AdmittedParts {
     memory: PartsMemory,
 }
 
-/// What the parts of one request share.
+/// The context that the parts of one request share.
 struct Batch {
     route: Arc<Route>,
     spec: Spec,

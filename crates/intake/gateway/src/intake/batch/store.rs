@@ -5,49 +5,37 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use futures::future::{join_all, try_join};
-
-use super::{Batch, body_bytes, is_much_work};
+use super::Batch;
 use crate::{
     intake::{
         Intake,
         deliver::VerifiedRequest,
-        ring::{Handover, OtherOwner},
         store::{NotStored, Reach, Stored, Submission, spec_when_ready},
     },
     journals::OpenJournal,
     metrics::LocalReason,
 };
-use base::blocking::run_blocking_if;
-
-/// Number of parts, and bytes of their bodies, that go to their owners at once. The ring counts them as some 12 MiB.
-const PARTS_PER_ROUND: usize = 512;
-const BYTES_PER_ROUND: usize = 4 << 20;
-
-/// Bytes of all batches that may be on their way to owners. Further rounds wait. The ring takes a third more, and would
-/// leave the excess where it has arrived, so that a retry at another gateway would store it again.
-pub(crate) const HANDED_OVER_BYTES: u32 = 48 << 20;
 
 /// How far some parts of a batch have come.
 #[derive(Default)]
-struct Progress<'a> {
+pub(super) struct Progress<'a> {
     /// True if a journal has got a part that it didn't have.
-    has_new: bool,
+    pub(super) has_new: bool,
     /// The parts that are left for the local journal. A repeat of one that it has needs no reason.
     for_local: Vec<(Submission<'a>, Option<LocalReason>)>,
 }
 
-/// What the owners have made of one round.
-#[derive(Default)]
-struct HandedOver<'a> {
-    has_new: bool,
-    /// The parts that they haven't stored, by where those may go now.
-    for_gateway: Vec<Submission<'a>>,
-    for_local: Vec<Submission<'a>>,
-}
-
 impl<'a> Progress<'a> {
-    fn leave_for_local(&mut self, parts: Vec<Submission<'a>>, reason: Option<LocalReason>) {
+    pub(super) fn add(&mut self, other: Self) {
+        self.has_new |= other.has_new;
+        self.for_local.extend(other.for_local);
+    }
+
+    pub(super) fn leave_for_local(
+        &mut self,
+        parts: Vec<Submission<'a>>,
+        reason: Option<LocalReason>,
+    ) {
         (self.for_local).extend(parts.into_iter().map(|it| (it, reason)));
     }
 }
@@ -59,27 +47,17 @@ impl Intake {
         batch: &Batch,
         mut parts: Vec<VerifiedRequest<'_>>,
     ) -> Result<bool, NotStored> {
-        let has_ring = self.ring.get().is_some();
-        // The clocks of several owners could swap ordered parts.
-        let uses_ring = has_ring && !self.has_ordered_output(&batch.route, &batch.spec);
-        let mut has_new = false;
-        if has_ring && !uses_ring {
-            has_new = self.settle_local_repeats(batch, &mut parts).await?;
-        }
+        let is_ordered = self.has_ordered_output(&batch.route, &batch.spec);
+        let has_new_repeat = is_ordered && self.settle_local_repeats(batch, &mut parts).await?;
         let parts: Vec<_> = parts.iter().map(|it| batch.submission(it)).collect();
-        let mut progress = Progress::default();
-        if uses_ring {
-            let mut rest = parts.as_slice();
-            while !rest.is_empty() {
-                let round;
-                (round, rest) = rest.split_at(round_len(rest));
-                self.store_round(batch, round, &mut progress).await?;
-            }
+        // The clocks of several owners could swap ordered parts.
+        let progress = if self.ring.get().is_some() && !is_ordered {
+            self.store_in_rounds(batch, &parts).await?
         } else {
-            self.store_parts_here(batch, parts, &mut progress).await?;
-        }
-        has_new |= self.store_parts_locally(batch, progress.for_local).await?;
-        Ok(has_new || progress.has_new)
+            self.store_parts_here(batch, parts).await?
+        };
+        let has_new_local = self.store_parts_locally(batch, progress.for_local).await?;
+        Ok(has_new_repeat || progress.has_new || has_new_local)
     }
 
     /// Takes the parts that the local journal has out of an ordered batch whose others go to the store, and passes the
@@ -112,71 +90,16 @@ impl Intake {
         Ok(has_new)
     }
 
-    /// Gives each part to its owner in the ring, and stores the others here.
-    async fn store_round<'a>(
-        &self,
-        batch: &Batch,
-        parts: &[Submission<'a>],
-        progress: &mut Progress<'a>,
-    ) -> Result<(), NotStored> {
-        let (mut own, mut of_others) = (Vec::new(), Vec::new());
-        run_blocking_if(is_much_work(parts.len(), body_bytes(parts)), || {
-            for &part in parts {
-                match self.other_owner(part) {
-                    Some(owner) => of_others.push((part, owner)),
-                    None => own.push(part),
-                }
-            }
-        });
-        let (handed_over, ()) = try_join(
-            self.hand_over_parts(batch, &of_others),
-            self.store_parts_here(batch, own, progress),
-        )
-        .await?;
-        progress.has_new |= handed_over.has_new;
-        progress.leave_for_local(handed_over.for_local, Some(LocalReason::OwnerStalled));
-        self.store_parts_here(batch, handed_over.for_gateway, progress)
-            .await
-    }
-
-    async fn hand_over_parts<'a>(
-        &self,
-        batch: &Batch,
-        parts: &[(Submission<'a>, OtherOwner)],
-    ) -> Result<HandedOver<'a>, NotStored> {
-        let mut result = HandedOver::default();
-        if parts.is_empty() {
-            return Ok(result);
-        }
-        let bytes: u32 = parts.iter().map(|(_, owner)| owner.event_bytes()).sum();
-        let team = (self.limits.handed_over_parts).member_in(&batch.route.endpoint.namespace);
-        let _permit = team.take(bytes.min(HANDED_OVER_BYTES)).await;
-        let mut asking = Vec::with_capacity(parts.len());
-        for (part, owner) in parts {
-            asking.push(self.try_owner(*part, owner));
-        }
-        let handovers = join_all(asking).await;
-        for (&(part, _), handover) in parts.iter().zip(handovers) {
-            match handover {
-                Handover::Stored(answer, _) => result.has_new |= !answer.again,
-                Handover::Conflict => return Err(NotStored::Conflict),
-                Handover::Failed(Reach::Local) => result.for_local.push(part),
-                Handover::Failed(_) => result.for_gateway.push(part),
-            }
-        }
-        Ok(result)
-    }
-
     /// Stores parts in this gateway's stored journals, or leaves them for the local one.
-    async fn store_parts_here<'a>(
+    pub(super) async fn store_parts_here<'a>(
         &self,
         batch: &Batch,
         parts: Vec<Submission<'a>>,
-        progress: &mut Progress<'a>,
-    ) -> Result<(), NotStored> {
+    ) -> Result<Progress<'a>, NotStored> {
+        let mut progress = Progress::default();
         if !self.choice.uses_store() {
             progress.leave_for_local(parts, Some(LocalReason::Drain));
-            return Ok(());
+            return Ok(progress);
         }
         let (mut for_own, mut repeats) = (Vec::new(), BTreeMap::new());
         for part in parts {
@@ -206,7 +129,7 @@ impl Intake {
             Err(NotStored::StoreUnavailable(why)) => progress.leave_for_local(for_own, Some(why)),
             Err(not_stored) => return Err(not_stored),
         }
-        Ok(())
+        Ok(progress)
     }
 
     async fn store_parts_in_own_journal(
@@ -276,16 +199,4 @@ impl Intake {
         };
         Ok(stored.iter().any(|it| it.delivered.is_new()))
     }
-}
-
-/// Returns how many of the first parts make the next round: at least one, if there is any.
-fn round_len(parts: &[Submission<'_>]) -> usize {
-    let mut bytes = 0;
-    let begins_within_limit = |part: &&Submission<'_>| {
-        let has_room = bytes < BYTES_PER_ROUND;
-        bytes += part.verified.event.body.len() + part.verified.event.headers.packed_len();
-        has_room
-    };
-    let first = parts.iter().take(PARTS_PER_ROUND);
-    first.take_while(begins_within_limit).count()
 }

@@ -38,8 +38,15 @@ use super::{
 use base::mistakes::Mistakes;
 use config::{Bytes, StoreCompression};
 
-/// More than a gateway stores at once.
+/// More than one round of the ring.
 const LONG_LIST: usize = 600;
+
+/// As many entries as fill four rounds of the ring, and more than the ring has memory for.
+const FOUR_ROUNDS: usize = 1_600;
+const BEYOND_MEMORY: usize = 3_600;
+
+/// Time for which a slow store holds each write.
+const SLOW_WRITE: Duration = Duration::from_secs(1);
 
 /// An entry that a nearly full share refuses, although it has room for many small ones.
 const LARGE_ENTRY: usize = 60 << 10;
@@ -59,6 +66,7 @@ enum Scene {
     FullQuotas,
     LostVolume,
     Gate,
+    SlowStore,
 }
 
 impl Scene {
@@ -69,6 +77,7 @@ impl Scene {
         match self {
             Self::Calm => return calm(fleet, senders).await,
             Self::Gate => return gate(fleet, [HOOK, ORDERS, SHARED].map(sender)).await,
+            Self::SlowStore => return slow_store(fleet, sender(HOOK)).await,
             Self::Kills(repeats) => {
                 send_during(senders, faults::kills(fleet, counts, repeats)).await?;
             }
@@ -116,6 +125,10 @@ async fn calm<const N: usize>(fleet: &Fleet, senders: [BatchSender<'_>; N]) -> V
     let pods = fleet.pods().into_iter();
     join_all(pods.map(|pod| unordered.post(pod, &list))).await;
     send_during(senders, sleep(Duration::from_secs(6)).map(Ok)).await?;
+    judge_calm_times(fleet).await
+}
+
+async fn judge_calm_times(fleet: &Fleet) -> Verdict {
     judge(fleet).await?;
     let ledger = fleet.ledger.lock();
     ledger.require(0, "a batch is refused in calm times", |it| {
@@ -124,6 +137,29 @@ async fn calm<const N: usize>(fleet: &Fleet, senders: [BatchSender<'_>; N]) -> V
     ledger.require(0, "an entry is repeated in calm times", |it| {
         it.arrivals.len().max(it.moody_arrivals.len()) <= 1
     })
+}
+
+/// Sends a long list while writes are slow. Then all gateways get a longer one at once, and none may keep a part of
+/// another owner for lack of memory.
+async fn slow_store(fleet: &Fleet, sender: BatchSender<'_>) -> Verdict {
+    let delay_writes = |delay| {
+        for pod in fleet.pods() {
+            *pod.store.put_delay.lock() = delay;
+        }
+    };
+    let list = sender.new_entries(BEYOND_MEMORY);
+    delay_writes(SLOW_WRITE);
+    let began_at = fleet.elapsed();
+    let is_acknowledged = sender.post(fleet.pod(0), &list[..FOUR_ROUNDS]).await;
+    let waited = fleet.elapsed() - began_at;
+    eprintln!("{FOUR_ROUNDS} entries have waited for {waited:?}");
+    let rule = format!("the rounds of a batch wait for each other: {waited:?}");
+    require(is_acknowledged && waited < 3 * SLOW_WRITE, &rule)?;
+    delay_writes(Duration::ZERO);
+    let pods = fleet.pods().into_iter();
+    let answers = join_all(pods.map(|pod| sender.post(pod, &list))).await;
+    require(!answers.contains(&false), "a long list gets no 2xx")?;
+    judge_calm_times(fleet).await
 }
 
 /// Sends each list to one gateway while the store is away, and then destroys that gateway's volume.
@@ -226,6 +262,11 @@ fn entries_outlast_a_volume_that_is_lost_while_the_store_is_away() {
 #[test]
 fn a_batch_passes_the_gate_once() {
     assert_rules_hold(|seed| play(seed, Scene::Gate, &[]), scene_seeds());
+}
+
+#[test]
+fn the_rounds_of_a_batch_share_their_waits_within_the_rings_memory() {
+    assert_rules_hold(|seed| play(seed, Scene::SlowStore, &[]), scene_seeds());
 }
 
 #[test]

@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const WAITING_ENTRIES: usize = 6;
 const ACKNOWLEDGED_ENTRIES: usize = 3;
 
-/// What has happened to the batches of all senders.
+/// The fate of all senders' batches.
 #[derive(Debug, Default)]
 pub(super) struct Counts {
     pub(super) batches: usize,
