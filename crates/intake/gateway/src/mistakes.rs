@@ -25,4 +25,5 @@ base::declare_mistakes! {
     RefusalDiscardsEvent,
     AnswersBeforeLastPart,
     EnvelopeInEntryId,
+    StalledListKeepsItsTime,
 }

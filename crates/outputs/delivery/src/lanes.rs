@@ -272,6 +272,7 @@ mod tests {
     use super::*;
 
     const OWN: LogId = LogId(1);
+    const LATER: Millis = Millis(5_000);
 
     fn accepted(at: i64) -> Waiting {
         Waiting {
@@ -307,6 +308,53 @@ mod tests {
             Millis(20),
         );
         assert_eq!(released(&mut lanes, 20), [4, 3]);
+    }
+
+    /// Returns one lane with a list whose parts have these times. The journal has reported `floor` before.
+    fn with_list(floor: i64, times: &[i64]) -> (Lanes, &[i64]) {
+        let mut lanes = Lanes::default();
+        lanes.raise_floor(Millis(floor));
+        for (position, at) in (0..).zip(times) {
+            lanes.add(0, Position(position), accepted(*at), LATER);
+        }
+        (lanes, times)
+    }
+
+    /// Plays the owner of two journals, and returns the parts in the order of their release, from A on.
+    fn arrivals(mut journals: [(Lanes, &[i64]); 2]) -> String {
+        let (logs, mut arbiter) = ([LogId(1), LogId(2)], Arbiter::default());
+        let mut arrivals = String::new();
+        for _ in 0..10 {
+            for (log, (lanes, times)) in logs.into_iter().zip(&mut journals) {
+                arbiter.record(log, lanes.marks(LATER, true));
+                if let Some(bounds) = arbiter.bounds(log, &logs) {
+                    lanes.set_bounds(log, bounds);
+                }
+                if let Some(head) = lanes.oldest_after(None) {
+                    let index = |at: Position| usize::try_from(at.0).unwrap();
+                    let (lane, position) = lanes.released_head(head.position).unwrap();
+                    arrivals.extend(('A'..='Z').nth(index(position)));
+                    lanes.remove_head(lane, |at| Some(accepted(times[index(at)])), LATER);
+                }
+            }
+        }
+        arrivals
+    }
+
+    #[test]
+    fn a_list_that_is_stored_behind_a_floor_follows_as_a_whole_whatever_its_times() {
+        for times in [[10, 10, 10], [10, 11, 12]] {
+            let journals = [with_list(3_000, &times), with_list(0, &times)];
+            assert_eq!(arrivals(journals), "ABCABC");
+        }
+    }
+
+    #[test]
+    fn only_a_later_time_keeps_a_list_behind_its_beginning_in_another_journal() {
+        let with_whole_list_at =
+            |at| arrivals([with_list(0, &[at, at, at]), with_list(0, &[10, 10])]);
+        assert_eq!(with_whole_list_at(10), "ABCAB");
+        assert_eq!(with_whole_list_at(11), "ABABC");
     }
 
     #[test]

@@ -15,6 +15,7 @@ use crate::{
     journals::OpenJournal,
     metrics::LocalReason,
 };
+use base::planted;
 
 /// How far some parts of a batch have come.
 #[derive(Default)]
@@ -56,8 +57,34 @@ impl Intake {
         } else {
             self.store_parts_here(batch, parts).await?
         };
-        let has_new_local = self.store_parts_locally(batch, progress.for_local).await?;
+        let may_have_left_beginning = self.choice.uses_store() && progress.for_local.len() > 1;
+        let has_new_local = if is_ordered && may_have_left_beginning {
+            self.store_as_newer_list(batch, progress.for_local).await?
+        } else {
+            self.store_parts_locally(batch, progress.for_local).await?
+        };
         Ok(has_new_repeat || progress.has_new || has_new_local)
+    }
+
+    /// Stores an ordered list locally, under the present time. A write that was given up may have left the list's
+    /// beginning in the store. Under one time that could be sent last, and end a key with an older part.
+    async fn store_as_newer_list(
+        &self,
+        batch: &Batch,
+        parts: Vec<(Submission<'_>, Option<LocalReason>)>,
+    ) -> Result<bool, NotStored> {
+        let (now, mut renewed) = (self.clock.now(), Vec::with_capacity(parts.len()));
+        for (part, reason) in parts {
+            let mut request = part.verified.clone();
+            if !planted!(StalledListKeepsItsTime) {
+                request.event.accepted_at = now;
+            }
+            renewed.push((request, reason));
+        }
+        let parts = (renewed.iter())
+            .map(|(request, reason)| (batch.submission(request), *reason))
+            .collect();
+        self.store_parts_locally(batch, parts).await
     }
 
     /// Takes the parts that the local journal has out of an ordered batch whose others go to the store, and passes the
@@ -120,7 +147,8 @@ impl Intake {
             match self.append_parts(batch, &journal, &known).await {
                 Ok(has_new) => progress.has_new |= has_new,
                 Err(NotStored::StoreUnavailable(why)) => progress.leave_for_local(known, Some(why)),
-                Err(_) => for_own.extend(known),
+                // They were sent before the new parts, and must not follow those.
+                Err(_) => for_own = [known, for_own].concat(),
             }
         }
         match self.store_parts_in_own_journal(batch, &for_own).await {

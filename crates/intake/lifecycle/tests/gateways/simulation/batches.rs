@@ -45,6 +45,9 @@ const LONG_LIST: usize = 600;
 const FOUR_ROUNDS: usize = 1_600;
 const BEYOND_MEMORY: usize = 3_600;
 
+/// More than one write to a journal.
+const BEYOND_ONE_WRITE: usize = 1_030;
+
 /// Time for which a slow store holds each write.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
 
@@ -67,6 +70,7 @@ enum Scene {
     LostVolume,
     Gate,
     SlowStore,
+    CutOffList,
 }
 
 impl Scene {
@@ -78,6 +82,7 @@ impl Scene {
             Self::Calm => return calm(fleet, senders).await,
             Self::Gate => return gate(fleet, [HOOK, ORDERS, SHARED].map(sender)).await,
             Self::SlowStore => return slow_store(fleet, sender(HOOK)).await,
+            Self::CutOffList => return cut_off_list(fleet, sender(ORDERS)).await,
             Self::Kills(repeats) => {
                 send_during(senders, faults::kills(fleet, counts, repeats)).await?;
             }
@@ -160,6 +165,27 @@ async fn slow_store(fleet: &Fleet, sender: BatchSender<'_>) -> Verdict {
     let answers = join_all(pods.map(|pod| sender.post(pod, &list))).await;
     require(!answers.contains(&false), "a long list gets no 2xx")?;
     judge_calm_times(fleet).await
+}
+
+/// The store takes the beginning of an ordered list and doesn't answer, so local journals get all of it. Then all
+/// gateways start again, and have only the parts' times to order the three lists by.
+async fn cut_off_list(fleet: &Fleet, sender: BatchSender<'_>) -> Verdict {
+    let list = sender.new_entries(BEYOND_ONE_WRITE);
+    let of_one_key = [list[0], list[1], list[BEYOND_ONE_WRITE - 1]];
+    for &number in &list {
+        let is_of_key = of_one_key.contains(&number);
+        fleet.ledger.lock().0[number].customer = if is_of_key { list[0] } else { number };
+    }
+    fleet.set_services(ServiceState::Down);
+    let pod = fleet.pod(fleet.random.index(PODS));
+    *pod.store.response_delay.lock() = Duration::from_mins(1);
+    require(sender.post(pod, &list).await, "a stalled list gets no 2xx")?;
+    faults::power_cut(fleet).await?;
+    judge(fleet).await?;
+    let ledger = fleet.ledger.lock();
+    let [first, _, last] = of_one_key.map(|it| ledger.0[it].arrivals.len());
+    require(first > last, "no journal has only the list's beginning")?;
+    rules::require_keys_end_with_newest(&ledger)
 }
 
 /// Sends each list to one gateway while the store is away, and then destroys that gateway's volume.
@@ -267,6 +293,23 @@ fn a_batch_passes_the_gate_once() {
 #[test]
 fn the_rounds_of_a_batch_share_their_waits_within_the_rings_memory() {
     assert_rules_hold(|seed| play(seed, Scene::SlowStore, &[]), scene_seeds());
+}
+
+#[test]
+fn a_key_ends_with_its_last_entry_after_a_stall_has_cut_off_its_list() {
+    assert_rules_hold(|seed| play(seed, Scene::CutOffList, &[]), scene_seeds());
+}
+
+#[test]
+#[ignore = "plants mistakes: make test-long"]
+fn a_cut_off_list_finds_the_mistake_in_its_time() {
+    use gateway::mistakes::Mistake::StalledListKeepsItsTime;
+    let cases: &[(Mistakes, Scene, &str)] = &[(
+        &[&StalledListKeepsItsTime],
+        Scene::CutOffList,
+        "ends with an older",
+    )];
+    assert_all_are_found(cases, play);
 }
 
 #[test]

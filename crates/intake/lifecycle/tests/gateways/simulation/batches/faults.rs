@@ -49,6 +49,19 @@ async fn until_batch_arrives(counts: &Mutex<Counts>, gateway: &str) {
     }
 }
 
+/// Kills all gateways at once, and starts them again with their volumes.
+pub(super) async fn power_cut(fleet: &Fleet) -> Verdict {
+    let pods = fleet.pods();
+    for pod in &pods {
+        pod.freeze();
+    }
+    for (index, pod) in pods.iter().enumerate() {
+        fleet.start_again(index, pod.volume.after_power_cut()).await;
+    }
+    let is_back = || fleet.serves_all_journals();
+    until(60, "a journal stays unserved", is_back).await
+}
+
 /// The store hangs for one gateway, a gateway freezes, and the store hangs for all.
 pub(super) async fn stalls(fleet: &Fleet) -> Verdict {
     let wait = || sleep(fleet.random.millis(1_000, 8_000));

@@ -51,6 +51,15 @@ fn require_order(ledger: &Ledger) -> Verdict {
     Ok(())
 }
 
+/// Checks that a service which keeps the last state of each key ends with the right one. The ledger must have only
+/// ordered entries.
+pub(super) fn require_keys_end_with_newest(ledger: &Ledger) -> Verdict {
+    let newest: BTreeMap<_, _> = ledger.0.iter().map(|it| (it.customer, it)).collect();
+    ledger.require(0, "a key ends with an older entry", |it| {
+        it.arrivals.last() <= newest[&it.customer].arrivals.last()
+    })
+}
+
 pub(super) fn summary(ledger: &Ledger) -> String {
     let count = |counts: fn(&Sent) -> bool| ledger.0.iter().filter(|it| counts(it)).count();
     format!(
