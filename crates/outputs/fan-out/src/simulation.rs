@@ -6,6 +6,7 @@
     reason = "variables choose the seeds, and tasks end with their runtime"
 )]
 
+mod catch_up;
 mod gateway;
 mod site;
 mod slips;

@@ -19,6 +19,7 @@ mod rotation;
 mod scenes;
 mod simulation;
 mod sizes;
+mod slow_commits;
 mod takeovers;
 mod wal;
 

@@ -43,6 +43,7 @@ const COMMIT: Duration = Duration::from_millis(20);
 struct Owner {
     events: Mutex<Vec<(Instant, RingEvent)>>,
     compresses_bodies: AtomicBool,
+    lacks_store: AtomicBool,
 }
 
 impl RingHost for Owner {
@@ -51,7 +52,7 @@ impl RingHost for Owner {
     }
 
     fn is_stalled(&self) -> Option<bool> {
-        Some(false)
+        (!self.lacks_store.load(Relaxed)).then_some(false)
     }
 
     fn compresses_bodies(&self) -> bool {
@@ -259,6 +260,20 @@ async fn a_slow_event_holds_up_no_other_and_one_that_is_given_up_is_not_sent() {
     let (slow, ()) = tokio::join!(slow, others);
     assert_eq!(slow, "TimedOut");
     assert_eq!(pair.received(), [event("slow"), event("next")]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_owner_with_a_slow_disk_gets_events_again_ten_seconds_after_each_timeout() {
+    let pair = Pair::start().await;
+    pair.owner.lacks_store.store(true, Relaxed);
+    sleep(Duration::from_secs(1)).await;
+    for _ in 0..3 {
+        assert_eq!(pair.store(event("slow")).await, "TimedOut");
+        sleep(Duration::from_secs(9)).await;
+        assert!(pair.peer().is_none());
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!(pair.store(event("next")).await, "next");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -136,6 +136,21 @@ mod tests {
     }
 
     #[test]
+    fn accepted_requests_end_every_penalty() {
+        for penalty in 0..SLOW_LANE_THRESHOLD + ACCEPTED_TO_RECOVER {
+            for last in [Outcome::Refused, Outcome::RateLimited] {
+                let score = SlowLaneState::new(true, false);
+                score.penalty.store(penalty, Ordering::Relaxed);
+                score.record(last);
+                for _ in 0..ACCEPTED_TO_RECOVER {
+                    score.record(Outcome::Accepted);
+                }
+                assert_eq!(score.penalty.into_inner(), 0, "{penalty} {last:?}");
+            }
+        }
+    }
+
+    #[test]
     fn proxy_is_not_scored() {
         let proxy = SlowLaneState::new(false, true);
         for outcome in [Outcome::Refused; 100]

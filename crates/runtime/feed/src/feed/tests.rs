@@ -228,6 +228,24 @@ fn page_size_follows_object_size() {
 }
 
 #[test]
+fn one_page_of_small_objects_restores_the_largest_page_size() {
+    for (oversized_pages, limit) in [(0, 16), (1, 4), (2, 1)] {
+        let mut bench = Bench::new(Initial::Emit, Progress::default());
+        bench.answer_version(40);
+        for _ in 0..oversized_pages {
+            bench.next_request();
+            bench.fail(Failure::TooLong);
+        }
+        let request = |limit, token| Some(ApiRequest::Page { limit, token });
+        assert_eq!(bench.next_request(), request(limit, None));
+        let page = page(vec![object("a", 1)], 41, Some("t"));
+        bench.feed.on_page(bench.now(), page, 2_048);
+        bench.append_batch();
+        assert_eq!(bench.next_request(), request(500, Some("t".into())));
+    }
+}
+
+#[test]
 fn oversized_page_is_retried_smaller() {
     let mut bench = Bench::new(Initial::Emit, Progress::default());
     bench.answer_version(40);

@@ -330,3 +330,44 @@ fn teams_gets_one_request_in_15_seconds_whatever_every_says_and_whatever_it_answ
         assert_eq!(due_at, Some(gap), "{chat} {every} {status:?}");
     }
 }
+
+/// Returns the outbox of a webhook with batches of four, whose requests have got these statuses.
+fn after_statuses(statuses: impl Iterator<Item = u16>) -> Bench {
+    let mut bench = Bench::new(Batching::MaxItems(4));
+    for (status, first) in statuses.zip((0..).step_by(4)) {
+        bench.put(first..first + 4);
+        while bench.next().is_empty() {
+            bench.wait();
+        }
+        bench.outbox.on_answer(bench.now, &reply(Some(status)));
+    }
+    bench
+}
+
+#[test]
+fn a_backlog_goes_in_full_batches_again_after_any_failures() {
+    const STATUSES: [u16; 4] = [200, 400, 429, 500];
+    for code in 0..64_usize {
+        for repeats in [1, 2, 6] {
+            let history = [0, 2, 4].map(|shift| STATUSES[(code >> shift) % 4]);
+            let repeated = |status| std::iter::repeat_n(status, repeats);
+            let mut bench = after_statuses(history.into_iter().flat_map(repeated));
+            bench.put(1_000..1_040);
+            let (start, mut sizes) = (bench.now, Vec::new());
+            while bench.outbox.has_pending() {
+                match bench.next().len() {
+                    0 => bench.wait(),
+                    size => {
+                        sizes.push(size);
+                        bench.answer(Accepted);
+                    }
+                }
+            }
+            let case = format!("{repeats} of each of {history:?}: {sizes:?}");
+            // The last batch has the rest.
+            assert!(sizes[..sizes.len() - 1].ends_with(&[4; 8]), "{case}");
+            assert!(bench.now - start <= Duration::from_secs(61), "{case}");
+            assert_eq!(bench.outbox.failures(), 0, "{case}");
+        }
+    }
+}

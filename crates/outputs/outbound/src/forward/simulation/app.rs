@@ -124,6 +124,8 @@ pub(super) struct Counts {
     /// Includes those that still wait for a worker.
     pub(super) runs: u32,
     pub(super) crashes: u32,
+    /// Highest number of runs at once, and when it was first reached.
+    pub(super) peak: (usize, Duration),
     /// When a gateway first got a success, by the event's number.
     pub(super) delivered_at: BTreeMap<usize, Duration>,
 }
@@ -160,6 +162,8 @@ pub(super) struct App {
     started_at: Millis,
     processes: Mutex<Vec<Process>>,
     bucket: Mutex<Bucket>,
+    /// When each of the present runs ends.
+    run_ends: Mutex<Vec<Duration>>,
     is_mended: Mutex<bool>,
     pub(super) counts: Mutex<Counts>,
 }
@@ -188,6 +192,7 @@ impl App {
             ledger,
             processes: Mutex::new((0..processes).map(|_| Process::default()).collect()),
             bucket: Mutex::default(),
+            run_ends: Mutex::default(),
             is_mended: Mutex::default(),
             counts: Mutex::default(),
         });
@@ -306,8 +311,18 @@ impl App {
     }
 
     async fn run(&self, time: Duration) {
-        self.counts.lock().runs += 1;
+        self.count_run(time);
         sleep(time).await;
+    }
+
+    fn count_run(&self, time: Duration) {
+        let (mut counts, mut ends, now) = (self.counts.lock(), self.run_ends.lock(), self.now());
+        counts.runs += 1;
+        ends.retain(|end| *end > now);
+        ends.push(now + time);
+        if ends.len() > counts.peak.0 {
+            counts.peak = (ends.len(), now);
+        }
     }
 
     async fn run_on_replica(&self, work: Duration, is_poison: bool, random: Seeded) -> Answer {

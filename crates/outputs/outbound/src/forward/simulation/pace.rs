@@ -2,6 +2,7 @@
 //! seeds, and `--nocapture` shows the figures.
 
 mod proxies;
+mod recovery;
 
 use std::time::Duration;
 

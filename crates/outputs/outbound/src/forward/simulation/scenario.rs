@@ -24,7 +24,9 @@ const WARM_UP_TIME: Duration = Duration::from_mins(10);
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Arrival {
     pub(super) at: Duration,
-    /// `None`: the Ingestors take turns, as the gateways always do.
+    /// `None`: the gateways take turns.
+    pub(super) gateway: Option<usize>,
+    /// `None`: the Ingestors take turns.
     pub(super) ingestor: Option<usize>,
     pub(super) key: u64,
     /// The status with which the app rejects it. Replicas crash instead. `None`: the event is good.
@@ -56,6 +58,9 @@ pub(super) struct Figures {
     pub(super) requests: f64,
     pub(super) runs: f64,
     pub(super) crashes: f64,
+    /// Highest number of runs at once, and the time until it was first reached.
+    pub(super) peak: usize,
+    pub(super) time_to_peak: f64,
     /// True if a status has ever advised to cancel an event.
     pub(super) advises_cancel: bool,
 }
@@ -70,6 +75,8 @@ pub(super) struct Scenario {
     warm_up: usize,
     gateways: u32,
     ingestors: usize,
+    /// Requests a second that the gateways divide.
+    rate: Option<u32>,
     pub(super) destination: DestinationName,
     /// Its `spec.http`.
     pub(super) http: Value,
@@ -85,6 +92,7 @@ impl Scenario {
             warm_up: 0,
             gateways: 1,
             ingestors: 1,
+            rate: None,
             destination: APP,
             http: json!({ "url": "https://service.test/" }),
         }
@@ -92,6 +100,12 @@ impl Scenario {
 
     pub(super) fn with_fleet(mut self, gateways: u32, ingestors: usize) -> Self {
         (self.gateways, self.ingestors) = (gateways, ingestors);
+        self
+    }
+
+    pub(super) fn with_rate(mut self, rate: u32) -> Self {
+        self.rate = Some(rate);
+        self.http["rateLimit"] = json!({ "rate": rate });
         self
     }
 
@@ -110,8 +124,11 @@ impl Scenario {
     /// Returns the figures of each seed.
     pub(super) fn measure(&self) -> Vec<Figures> {
         let seeds = 0..variable("ZEN_PACE_SEEDS").unwrap_or(3) as u32;
-        let run = |seed| paused_runtime().block_on(self.run(seed));
-        seeds.map(run).collect()
+        seeds.map(|seed| self.measure_seed(seed)).collect()
+    }
+
+    pub(super) fn measure_seed(&self, seed: u32) -> Figures {
+        paused_runtime().block_on(self.run(seed))
     }
 
     async fn run(&self, seed: u32) -> Figures {
@@ -122,6 +139,9 @@ impl Scenario {
         fleet
             .set_up(seed.into(), self.destination, &self.http, self.ingestors)
             .await;
+        if self.rate.is_some() {
+            fleet.change_destination(self.destination, |it| it.rate = self.rate);
+        }
         let app = App::start(self.app, seed.into(), fleet.ledger.clone());
         let mut advises_cancel = false;
         let mut read_statuses =
@@ -139,7 +159,8 @@ impl Scenario {
                 key: arrival.key,
                 poison: arrival.poison,
             };
-            let record = fleet.accept(logs[number % logs.len()], event);
+            let gateway = arrival.gateway.unwrap_or(number % logs.len());
+            let record = fleet.accept(logs[gateway], event);
             assert!(record.is_some(), "{:?}", fleet.ledger.verdict());
         }
         let has_all = || {
@@ -183,6 +204,8 @@ impl Scenario {
             requests: counts.requests.values().sum::<u64>() as f64,
             runs: counts.runs.into(),
             crashes: counts.crashes.into(),
+            peak: counts.peak.0,
+            time_to_peak: counts.peak.1.as_secs_f64() - outage,
             advises_cancel,
         }
     }
