@@ -283,6 +283,15 @@ async fn an_alarm_is_open_for_as_long_as_its_ingestor_has_it() {
 
 #[tokio::test(start_paused = true)]
 async fn the_sweep_ends_a_proposal_whose_end_was_missed_or_refused() {
+    assert_sweep_counts_and_ends("remediation_proposed").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_sweep_ends_the_announcement_of_a_block_whose_end_was_missed_or_refused() {
+    assert_sweep_counts_and_ends("remediation_blocked").await;
+}
+
+async fn assert_sweep_counts_and_ends(event_type: &str) {
     let mut rig = Rig::new().await;
     let remediations = rig.api::<ZenAgentRemediation>();
     let phases = ["Proposed", "Succeeded", "Expired", "deleted"];
@@ -300,12 +309,13 @@ async fn the_sweep_ends_a_proposal_whose_end_was_missed_or_refused() {
             "annotations": { "zen.io/subject": format!("{name}/{uid}") },
         });
         let lifecycle = json!({ "id": uid, "state": "Open", "openedAt": "2026-01-01T00:00:00Z" });
-        let proposal = json!({ "eventType": "remediation_proposed", "lifecycle": lifecycle });
+        let proposal = json!({ "eventType": event_type, "lifecycle": lifecycle });
         own_observation(&rig, metadata, &proposal).await;
         if phase == "deleted" {
             remediations.delete_named(&name).await;
         } else {
-            let status = Patch::Merge(json!({ "status": { "phase": phase } }));
+            let began_at = (phase == "Succeeded").then_some("2026-01-01T00:00:00Z");
+            let status = Patch::Merge(json!({ "status": { "phase": phase, "beganAt": began_at } }));
             let options = Default::default();
             let patched = remediations.patch_status(&name, &options, &status);
             patched.await.unwrap();

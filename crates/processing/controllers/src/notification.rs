@@ -21,6 +21,7 @@ use api::{
 use base::Millis;
 use decide::names;
 use ops::kube::failure::{Failure, Verb};
+pub use remedy::announcement::missed_end;
 use resources::{
     observations::{Observations, time},
     series::{Series, correct},

@@ -10,6 +10,10 @@ use serde_json::{Map, Value};
 
 use crate::cause::{TARGET_MAY_BE_NEWER, TARGET_MISSING, is_withdrawn};
 
+/// Event types of the announcements that are open until they end.
+pub const PROPOSED: &str = "remediation_proposed";
+pub const BLOCKED: &str = "remediation_blocked";
+
 /// Least TTL of an announcement that names a person, in seconds: a year, and a month for its audit.
 const DECISION_TTL_SECONDS: u32 = 400 * 24 * 3_600;
 
@@ -141,6 +145,29 @@ pub fn end<'a>(
     }
 }
 
+/// Returns how an announcement of this type has ended, if it is still open although [`end`] was due. The stored status
+/// alone decides, so the announcement must have been read before it. `None`: it may be open by right.
+#[must_use]
+pub fn missed_end(remediation: &ZenAgentRemediation, event_type: &str) -> Option<State> {
+    let status = remediation.status.as_ref()?;
+    let approval = remediation.spec.approval.as_ref();
+    let awaits_undo = approval.is_some_and(|it| it.decision == Decision::Undo)
+        && status.observed_generation != remediation.metadata.generation;
+    let was_approved = approval.is_some() || status.began_at.is_some();
+    let has_reason = |reason: &str| status.conditions.iter().any(|it| it.reason == reason);
+    match status.phase? {
+        // A running remediation can be blocked, or be proposed anew.
+        Phase::Proposed | Phase::Running => None,
+        Phase::Succeeded | Phase::Failed if awaits_undo && event_type == BLOCKED => None,
+        _ if is_withdrawn(status) => Some(State::Withdrawn),
+        Phase::Expired => Some(State::Expired),
+        Phase::Denied | Phase::Undone => Some(State::Decided),
+        Phase::Succeeded | Phase::Failed if was_approved => Some(State::Decided),
+        Phase::Failed if has_reason(Phase::Failed.as_str()) => Some(State::Expired),
+        Phase::Succeeded | Phase::Failed => Some(State::Withdrawn),
+    }
+}
+
 /// Returns the command that approves or undoes the remediation, if either is possible.
 fn next_command(remediation: &ZenAgentRemediation, status: &RemediationStatus) -> Option<String> {
     let meta = &remediation.metadata;
@@ -251,6 +278,40 @@ mod tests {
                 expected,
                 "{old} {phase} {reason}"
             );
+        }
+    }
+
+    #[test]
+    fn a_missed_end_is_the_one_that_was_due_and_a_blocked_undo_has_none() {
+        for (phase, reason, is_approved) in [
+            ("Proposed", "Forbidden", true),
+            ("Denied", "Denied", true),
+            ("Undone", "Undone", true),
+            ("Succeeded", "AsExpected", true),
+            ("Succeeded", "NothingToDo", false),
+            ("Failed", "Refused", true),
+            ("Failed", "Refused", false),
+            ("Failed", "Failed", false),
+            ("Expired", "Expired", false),
+            ("Expired", "AlertEnded", false),
+        ] {
+            let ready = json!({ "type": "Ready", "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+            let new = json!({ "phase": phase, "observedGeneration": 2, "conditions": [ready] });
+            let new: RemediationStatus = serde_json::from_value(new).unwrap();
+            let mut one = remediation("");
+            one.metadata.generation = Some(2);
+            one.spec.approval.take_if(|_| !is_approved);
+            let due = end(&one, &new).map(|(state, _)| state);
+            one.status = Some(new);
+            let ends =
+                |one: &ZenAgentRemediation| [PROPOSED, BLOCKED].map(|it| missed_end(one, it));
+            assert_eq!(ends(&one), [due, due], "{phase} {reason}");
+
+            // The generation 3 brings the undo of bo.
+            one.metadata.generation = Some(3);
+            let awaits_undo = is_approved && matches!(phase, "Succeeded" | "Failed");
+            let of_block = due.filter(|_| !awaits_undo);
+            assert_eq!(ends(&one), [due, of_block], "{phase} {reason}");
         }
     }
 

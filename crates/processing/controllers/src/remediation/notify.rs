@@ -19,15 +19,13 @@ use api::{
 use base::IngestorUid;
 use ops::kube::failure::admission_text;
 use remedy::{
-    Refusal, announcement,
+    Refusal,
+    announcement::{self, BLOCKED, PROPOSED},
     cause::{TARGET_MISSING, is_withdrawn},
     steps::AWAITING_RULE,
 };
 
 const NOTIFICATION_WAITS: &str = "NotificationWaits";
-
-const PROPOSED: &str = "remediation_proposed";
-const BLOCKED: &str = "remediation_blocked";
 
 /// Returns event type and severity of the Observation that announces a phase; `None` if it isn't announced.
 const fn event_type_and_severity(phase: Phase) -> Option<(&'static str, &'static str)> {
@@ -75,7 +73,7 @@ impl StepRunner<'_> {
             Err(NotCreated::Failed(failure)) => Err(StepError::Transient(failure)),
             // A missing right must not keep a denial or an undo from being carried out.
             Err(NotCreated::Waits(why)) => {
-                warn!(remediation = %self.full_name(), %why, "the end of a proposal isn't announced");
+                warn!(remediation = %self.full_name(), %why, "an announcement stays open; each sweep tries to end it");
                 Ok(())
             }
         }

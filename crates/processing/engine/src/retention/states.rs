@@ -1,5 +1,5 @@
-//! Writes the states that no event brings, during a sweep: of findings that nothing reports, of proposals whose
-//! remediation is gone, and of Observations that 0.7.0 has written.
+//! Writes the states that no event brings, during a sweep: of findings that nothing reports, of a remediation's
+//! announcements whose end was missed, and of Observations that 0.7.0 has written.
 
 use std::sync::Arc;
 
@@ -15,7 +15,6 @@ use api::{
     Ingestor, Observation, ZenAgentRemediation,
     annotations::{ALERT_ID_LABEL, INGESTOR_UID, SUBJECT},
     observation::State,
-    remediation::Phase,
 };
 use base::{IngestorUid, Millis};
 use controllers::notification;
@@ -133,7 +132,8 @@ impl Sweeper {
         }
     }
 
-    /// Returns how a proposal has ended, if its remediation was deleted, or 0.7.0 has finished it.
+    /// Returns how a proposal or the announcement of a block has ended, if its remediation was deleted, 0.7.0 has
+    /// finished that, or the API server has refused the end.
     async fn missed_end(
         &self,
         proposal: &Aging,
@@ -146,16 +146,10 @@ impl Sweeper {
             Err(failure) if !failure.cause.is_object_missing() => return Err(failure),
             Ok(_) | Err(_) => return Ok(Some(State::Withdrawn)),
         };
-        // The undo of a finished remediation can be blocked.
-        let is_proposal = proposal.spec.event_type == "remediation_proposed";
-        let phase = remediation.status.and_then(|it| it.phase);
-        Ok(match phase.filter(|_| is_proposal) {
-            None | Some(Phase::Proposed | Phase::Running) => None,
-            Some(Phase::Expired) => Some(State::Expired),
-            Some(Phase::Succeeded | Phase::Failed | Phase::Denied | Phase::Undone) => {
-                Some(State::Decided)
-            }
-        })
+        Ok(notification::missed_end(
+            &remediation,
+            &proposal.spec.event_type,
+        ))
     }
 
     async fn write_change(&self, object: &mut Aging, change: Change) -> Result<(), Failure> {
