@@ -22,6 +22,7 @@ use axum::{
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use serde::{Deserialize, de::DeserializeOwned};
 
+pub(crate) use self::replay::ReplayTargets;
 pub use self::{
     replay::ReplayOptions,
     withheld::{Judge, event_to_retry},

@@ -13,6 +13,7 @@ use admin::{
 use axum::{Extension, Json, body::Bytes, extract::State, http::StatusCode};
 use futures::future::join_all;
 use ops::admin_port::ErrorResponse;
+use parking_lot::Mutex;
 
 use super::{Events, Judge, TIME_PER_REQUEST, event_to_retry, parse_request};
 use api::decision::Identity;
@@ -33,6 +34,26 @@ struct ReplayTarget {
     spec: SpecDigest,
     spec_text: Arc<str>,
     warning: Option<String>,
+}
+
+/// The target of each queue whose dead letters one request replays. Finding one takes a look at all Ingestors.
+#[derive(Default)]
+pub(crate) struct ReplayTargets(Mutex<HashMap<IngestorUid, Result<ReplayTarget, String>>>);
+
+impl ReplayTargets {
+    fn of(
+        &self,
+        failed: &IngestorUid,
+        find: impl FnOnce(&IngestorUid) -> Result<ReplayTarget, String>,
+    ) -> Result<ReplayTarget, String> {
+        let mut known = self.0.lock();
+        known.entry(failed.clone()).or_insert_with_key(find).clone()
+    }
+
+    fn into_warnings(self) -> impl Iterator<Item = String> {
+        let targets = self.0.into_inner().into_values();
+        targets.filter_map(|target| target.ok()?.warning)
+    }
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -172,8 +193,20 @@ impl Events {
         dead_letter: &DeadLetter,
         options: ReplayOptions<'_>,
     ) -> Result<Option<wire::ReplayedOne>, ErrorResponse> {
+        let targets = ReplayTargets::default();
+        self.replay_among(&targets, dead_letter, options).await
+    }
+
+    /// Replays one of several dead letters that have the same `options`.
+    pub(crate) async fn replay_among(
+        &self,
+        targets: &ReplayTargets,
+        dead_letter: &DeadLetter,
+        options: ReplayOptions<'_>,
+    ) -> Result<Option<wire::ReplayedOne>, ErrorResponse> {
         let name = wire::LetterName(dead_letter.id).to_string();
-        let target = self.replay_target(&dead_letter.event.ingestor, options.to);
+        let failed = &dead_letter.event.ingestor;
+        let target = targets.of(failed, |it| self.replay_target(it, options.to));
         let target =
             target.map_err(|why| ErrorResponse(StatusCode::NOT_FOUND, format!("{name}: {why}")))?;
         let event = match self
@@ -218,7 +251,7 @@ pub(super) async fn many(
     let request: wire::BatchReplay = parse_request(&body)?;
     let deadline = SystemClock.instant() + TIME_PER_REQUEST;
     let mut answer = wire::BatchReplayed::default();
-    let mut targets = HashMap::new();
+    let targets = ReplayTargets::default();
     let mut ids = request.ids.iter().peekable();
     while ids.peek().is_some() && SystemClock.instant() < deadline {
         let (mut group, mut bytes) = (Vec::new(), 0);
@@ -231,11 +264,10 @@ pub(super) async fn many(
                 .await
                 .map_err(|ErrorResponse(_, why)| why);
             let with_target = dead_letter.and_then(|dead_letter| {
-                let failed = dead_letter.event.ingestor.clone();
-                let target = targets.entry(failed).or_insert_with_key(|failed| {
+                let target = targets.of(&dead_letter.event.ingestor, |failed| {
                     events.replay_target(failed, request.to.as_deref())
                 });
-                Ok((dead_letter, target.clone()?))
+                Ok((dead_letter, target?))
             });
             bytes += with_target
                 .as_ref()
@@ -256,10 +288,7 @@ pub(super) async fn many(
             .results
             .extend(join_all(group.into_iter().map(append)).await);
     }
-    answer.warnings = targets
-        .into_values()
-        .filter_map(|target| target.ok()?.warning)
-        .collect();
+    answer.warnings = targets.into_warnings().collect();
     Ok(Json(answer))
 }
 
@@ -284,4 +313,22 @@ fn replay_error(name: &str, error: &AppendError) -> ErrorResponse {
         }
     };
     ErrorResponse(status, error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_looks_for_the_target_of_each_queue_once() {
+        let (targets, mut searches) = (ReplayTargets::default(), 0);
+        for queue in ["a/billing", "b/billing", "a/billing", "b/billing"] {
+            let found = targets.of(&IngestorUid(queue.into()), |failed| {
+                searches += 1;
+                Err(failed.0.to_string())
+            });
+            assert_eq!(found.err().as_deref(), Some(queue));
+        }
+        assert_eq!(searches, 2);
+    }
 }

@@ -12,7 +12,7 @@ use super::{TIME_SLICE, Undelivered};
 use crate::{
     Refusal,
     changes::{Action, Remark},
-    dead_letters::ReplayOptions,
+    dead_letters::{ReplayOptions, ReplayTargets},
     search::MAX_BYTES,
 };
 use admin::{
@@ -237,11 +237,12 @@ impl Undelivered<'_> {
             .map(|it| (&it.event, it.letter.reason.as_ref()))
             .collect::<Vec<_>>();
         let (arrived, mut indexes) = (self.history.arrived(&events).await, 0..);
+        let targets = ReplayTargets::default();
         let mut replays = Vec::new();
         for letter in letters {
             let has_arrived =
                 letter.is_some() && indexes.next().is_some_and(|it| arrived.contains(&it));
-            replays.push(self.replay(letter, has_arrived, options));
+            replays.push(self.replay(&targets, letter, has_arrived, options));
         }
         let mut answer = ChangeAnswer::default();
         for (result, warning) in join_all(replays).await {
@@ -254,6 +255,7 @@ impl Undelivered<'_> {
     /// Returns the result, and a warning if the event may fail again.
     async fn replay(
         &self,
+        targets: &ReplayTargets,
         letter: Option<DeadLetter>,
         has_arrived: bool,
         options: ReplayOptions<'_>,
@@ -264,7 +266,7 @@ impl Undelivered<'_> {
         if has_arrived {
             return (ChangeResult::Refused(ARRIVED.to_owned()), None);
         }
-        match self.letters.replay(&letter, options).await {
+        match self.letters.replay_among(targets, &letter, options).await {
             Ok(None) => (ChangeResult::NotSelected, None),
             Ok(Some(replayed)) => {
                 self.history.note_retry(self.scope, &letter.event);
