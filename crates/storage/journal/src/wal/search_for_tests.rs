@@ -32,7 +32,7 @@ pub fn compressed_bodies_in(mut bytes: &[u8]) -> Vec<Bytes> {
 
 /// Returns the kind's code and the payload, if the bytes begin with an entry. Only the payload's checksum has no salt.
 fn entry_at(bytes: &[u8]) -> Option<(u8, &[u8])> {
-    let [_, _, _, _, kind @ 1.., 0, 0, 0, ..] = *bytes else {
+    let [_, _, _, _, kind @ 1..=u8::MAX, 0, 0, 0, ..] = *bytes else {
         return None;
     };
     let len = u32::from_le_bytes(*bytes.first_chunk()?) as usize;
