@@ -163,8 +163,7 @@ fn assert_copies_are_restored(held: &HeldJournal, groups: &[Group]) {
 
 /// Returns random characters, which LZ4 can't shrink.
 fn text(seed: usize, len: usize) -> String {
-    let mut random = Seeded::new(seed as u64);
-    String::from_iter((0..len).map(|_| char::from(b'0' + random.below(75) as u8)))
+    Seeded::new(seed as u64).text(len)
 }
 
 /// Uploads the groups that `arrange` makes of equal texts, and of different ones. Equal ones even share their memory.

@@ -119,10 +119,10 @@ fn checkpoints_upload_neither_delivered_events_nor_a_history_again() {
 /// Sends one batch with an entry for each text. Returns the bytes of all commits until the history has its parts.
 async fn commit_bytes_of_batch(fleet: &Fleet, texts: &[String]) -> usize {
     let entry = |text| {
-        json!(format!(
-            "{} of customer {text}",
-            fleet.new_event(BANK, HOOK)
-        ))
+        let number = fleet.new_event(BANK, HOOK);
+        // The receivers build the usual body of this size, to compare it.
+        fleet.ledger.lock().0[number].body_bytes = SMALL;
+        format!("{number} of customer {text}")
     };
     let body = json!({ "events": Vec::from_iter(texts.iter().map(entry)) }).to_string();
     let request = Request::post(path(BANK, HOOK))
