@@ -284,9 +284,11 @@ impl Pacer {
     pub fn begin(&mut self, now: Duration) -> Request {
         self.open += 1;
         self.last_began_at = now;
+        let load = f64::from(self.open).min(self.window.size());
+        self.window.note_load(load, now);
         Request {
             began_at: now,
-            load: f64::from(self.open).min(self.window.size()),
+            load,
             follows_failure: self.streak.count > 0,
         }
     }

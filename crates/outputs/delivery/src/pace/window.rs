@@ -40,7 +40,9 @@ pub(super) struct Window {
     /// Time after which requests fail, as behind a proxy. `None`: the Destination's timeout.
     patience: Option<Duration>,
     restarted_at: Duration,
-    /// Time with open requests since the window last had room, or a request took no longer than the baseline.
+    /// Latest beginning of a request that has left no room for another.
+    filled_at: Option<Duration>,
+    /// Time with open requests since a request last had room throughout, or took no longer than the baseline.
     full_for: Duration,
     succeeded_at: Duration,
     queued_at: Option<Duration>,
@@ -83,6 +85,13 @@ impl Window {
         (self.size < 1.0).then(|| took.mul_f64(self.size.recip() - 1.0))
     }
 
+    /// Notes the beginning of a request with this load.
+    pub(super) fn note_load(&mut self, load: f64, now: Duration) {
+        if load + 1.0 > self.size {
+            self.filled_at = Some(now);
+        }
+    }
+
     pub(super) fn grow(&mut self, success: &Request, timeout: Duration, now: Duration) {
         let (took, load) = (now.saturating_sub(success.began_at), success.load);
         self.slowest_success = self.slowest_success.max(took);
@@ -108,10 +117,14 @@ impl Window {
         } else {
             1.0
         };
-        self.size = (self.size + step).min(load * headroom).max(self.size);
+        let larger = (self.size + step).min(load * headroom);
+        let has_grown = larger > self.size;
+        self.size = self.size.max(larger);
         self.full_for += took.min(now.saturating_sub(self.succeeded_at));
         self.succeeded_at = now;
-        if is_like_baseline || load + 1.0 <= self.size {
+        // Its own load doesn't tell: of the requests that begin together, only the last fills the window.
+        let had_room = self.filled_at < Some(success.began_at);
+        if is_like_baseline || had_room || has_grown && load + 1.0 <= self.size {
             self.full_for = Duration::ZERO;
         } else if self.full_for > BASELINE_KEPT_FOR {
             let smaller = self.size.min(1.0);
@@ -157,6 +170,7 @@ mod tests {
 
         fn request(&mut self, load: f64, seconds: f64) -> Request {
             let began_at = self.now;
+            self.window.note_load(load, began_at);
             self.now += Duration::from_secs_f64(seconds);
             Request {
                 began_at,
@@ -206,6 +220,24 @@ mod tests {
         assert_eq!(trial.succeed(37, |_| 8.0), 3.0);
         assert_eq!(trial.succeed(1, |_| 8.0), 1.0);
         assert_eq!(trial.succeed(9, |_| 8.0), 10.0);
+    }
+
+    #[test]
+    fn only_a_window_that_fills_is_measured_again_whichever_request_fills_it() {
+        for (at_once, is_measured_again) in [(2_u8, false), (3, true)] {
+            let mut trial = Trial::new();
+            assert_eq!(trial.succeed(2, |_| 2.0), 3.0);
+            for _round in 0..38 {
+                trial.now += Duration::from_millis(1);
+                let begin = |load| trial.request(f64::from(load), 0.0);
+                let requests: Vec<_> = (1..=at_once).map(begin).collect();
+                trial.now += Duration::from_secs(8);
+                for request in &requests {
+                    trial.window.grow(request, TIMEOUT, trial.now);
+                }
+            }
+            assert_eq!(trial.window.baseline.is_none(), is_measured_again);
+        }
     }
 
     #[test]
