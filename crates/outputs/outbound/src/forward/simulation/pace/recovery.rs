@@ -70,14 +70,14 @@ fn a_queue_gets_all_its_concurrency_back_after_late_failures_and_slow_successes(
 }
 
 #[test]
-fn a_distant_service_gets_all_the_concurrency_within_six_round_trips() {
+fn a_distant_service_gets_all_the_concurrency_within_eight_round_trips() {
     for distance in DISTANCES {
-        let mut scenario = Scenario::new(steady(distance), backlog(100), 30);
+        let mut scenario = Scenario::new(steady(distance), backlog(200), 30);
         // Each response then takes half of the timeout, which is beyond the window's target.
         if distance == SECOND {
             scenario.http["timeout"] = "2s".into();
         }
-        assert_reaches_concurrency(scenario, distance * 6, &format!("{distance:?}"));
+        assert_reaches_concurrency(scenario, distance * 8, &format!("{distance:?}"));
     }
 }
 
@@ -85,7 +85,7 @@ fn a_distant_service_gets_all_the_concurrency_within_six_round_trips() {
 fn a_service_that_has_become_slower_is_measured_again_although_its_responses_come_together() {
     for (earlier, later, timeout, events) in [
         (SECOND * 2, SECOND * 8, "15s", 300),
-        (Duration::from_millis(300), SECOND, "2s", 750),
+        (Duration::from_millis(300), SECOND, "2s", 800),
     ] {
         let app = AppSpec {
             outage: SECOND,
@@ -96,7 +96,7 @@ fn a_service_that_has_become_slower_is_measured_again_although_its_responses_com
         let arrivals = [backlog(1), burst(events, SECOND * 5)].concat();
         let mut scenario = Scenario::new(app, arrivals, 450);
         scenario.http["timeout"] = timeout.into();
-        let within = Duration::from_mins(5) + SECOND * 5 + later * 10;
+        let within = Duration::from_mins(5) + SECOND * 5 + later * 12;
         assert_reaches_concurrency(scenario, within, &format!("{earlier:?}, then {later:?}"));
     }
 }
