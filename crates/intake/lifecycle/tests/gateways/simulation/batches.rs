@@ -157,7 +157,6 @@ async fn slow_store(fleet: &Fleet, sender: BatchSender<'_>) -> Verdict {
     let began_at = fleet.elapsed();
     let is_acknowledged = sender.post(fleet.pod(0), &list[..FOUR_ROUNDS]).await;
     let waited = fleet.elapsed() - began_at;
-    eprintln!("{FOUR_ROUNDS} entries have waited for {waited:?}");
     let rule = format!("the rounds of a batch wait for each other: {waited:?}");
     require(is_acknowledged && waited < 3 * SLOW_WRITE, &rule)?;
     delay_writes(Duration::ZERO);
