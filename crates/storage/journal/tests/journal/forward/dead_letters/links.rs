@@ -68,7 +68,11 @@ fn an_entry_of_a_batch_finds_only_its_own_dead_letter_also_after_retries_and_a_r
 
 #[test]
 fn a_withheld_copy_is_found_by_its_id_also_once_it_is_cancelled() {
-    let (journal, [_, billing, _]) = (Stepped::open(&SimDisk::new(1), options()), ids());
+    let options = Options {
+        letter_bytes: LETTER_BYTES,
+        ..options()
+    };
+    let (journal, [_, billing, _]) = (Stepped::open(&SimDisk::new(1), options), ids());
     for n in 0..ENTRIES {
         let (copies, own) = group(n, 10);
         let mut group = Group::new(copies.to_vec(), own);
