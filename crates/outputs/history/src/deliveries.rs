@@ -8,7 +8,7 @@ use std::{
 use crate::{
     History, KeptEvent,
     attempts::{AttemptCollector, AttemptSummary, EventKey, for_each_line, key_of},
-    moves::waiting_in,
+    moves::replays_in,
     outcome::{Evidence, has_sent_all},
     store::FileView,
 };
@@ -265,7 +265,7 @@ impl History {
             if self.gateway.journal.tally(&queue).replays == 0 {
                 continue;
             }
-            let waiting = waiting_in(&**queues, &queue, &keys).await;
+            let waiting = replays_in(&**queues, &queue, &keys).await;
             found.extend(waiting.into_iter().map(|key| (name.to_owned(), key)));
         }
         found

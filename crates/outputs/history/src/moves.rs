@@ -7,9 +7,13 @@ use std::{collections::BTreeSet, sync::Arc};
 use crate::{
     History, KeptEvent,
     attempts::{EventKey, key_of},
+    search::MAX_EVENTS,
 };
-use base::QueueId;
+use base::{Position, QueueId};
 use journal::forward::ForwardQueues;
+
+/// Size of the copies that are read together to learn their ids.
+const READ_BYTES: usize = 512 << 10;
 
 impl History {
     /// Lets this history show what becomes of its events in the journal of `other`. Call it before each move.
@@ -50,13 +54,74 @@ pub(crate) async fn waiting_in(
     queue: &QueueId,
     keys: &BTreeSet<EventKey>,
 ) -> Vec<EventKey> {
-    // The journal's index has only the time of acceptance, which several events may share.
+    let positions = at_times_of(queues, queue, keys);
+    read_keys(queues, queue, &positions, keys).await
+}
+
+/// Returns those of `keys` for which a replay or a resend waits in a queue.
+pub(crate) async fn replays_in(
+    queues: &dyn ForwardQueues,
+    queue: &QueueId,
+    keys: &BTreeSet<EventKey>,
+) -> Vec<EventKey> {
+    let mut positions = at_times_of(queues, queue, keys);
+    positions.retain(|it| queues.is_replay(queue, *it));
+    read_keys(queues, queue, &positions, keys).await
+}
+
+/// The journal's index has only the time of acceptance, which all entries of a batch share.
+fn at_times_of(
+    queues: &dyn ForwardQueues,
+    queue: &QueueId,
+    keys: &BTreeSet<EventKey>,
+) -> Vec<Position> {
     let times: Vec<_> = keys.iter().map(|(accepted_at, _)| *accepted_at).collect();
+    queues.waiting_accepted_at(queue, &times)
+}
+
+/// Returns those of `keys` that the copies at these positions have.
+async fn read_keys(
+    queues: &dyn ForwardQueues,
+    queue: &QueueId,
+    mut unread: &[Position],
+    keys: &BTreeSet<EventKey>,
+) -> Vec<EventKey> {
+    let size_at = |position: &Position| {
+        let copy = queues.oldest_after(queue, position.0.checked_sub(1).map(Position));
+        copy.map_or(0, |it| it.bytes as usize)
+    };
     let mut found = Vec::new();
-    for position in queues.waiting_accepted_at(queue, &times) {
-        let copies = queues.read(queue, &[position]).await.unwrap_or_default();
+    while !unread.is_empty() {
+        let count = count_of_one_read(unread.iter().map(size_at));
+        let positions = unread.split_off(..count).unwrap_or_default();
+        let copies = queues.read(queue, positions).await.unwrap_or_default();
         let read = copies.iter().flatten().map(|it| key_of(&it.event));
         found.extend(read.filter(|key| keys.contains(key)));
     }
     found
+}
+
+/// Returns how many of the copies with these sizes are read together: as many as fit, and at least one.
+fn count_of_one_read(sizes: impl Iterator<Item = usize>) -> usize {
+    let mut bytes = 0;
+    let fitting = sizes.take(MAX_EVENTS).take_while(|size| {
+        bytes += size;
+        bytes <= READ_BYTES
+    });
+    fitting.count().max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::repeat_n;
+
+    use super::*;
+
+    #[test]
+    fn small_copies_share_a_read_and_a_large_one_has_its_own() {
+        let count = |size| count_of_one_read(repeat_n(size, 10_000));
+        assert_eq!(count(500), MAX_EVENTS);
+        assert_eq!(count(READ_BYTES / 4), 4);
+        assert_eq!(count(25 * READ_BYTES), 1);
+    }
 }
