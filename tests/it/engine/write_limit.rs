@@ -65,7 +65,7 @@ impl Core {
     /// Returns a gauge of the engine, once that has been updated.
     async fn gauge(&self, name: &str) -> usize {
         sleep(Duration::from_millis(1_100)).await;
-        let value = self.rig.metric(&format!("zen_fabric_engine_{name}"));
+        let value = self.rig.metric(&format!("engine_{name}"));
         value.unwrap().parse().unwrap()
     }
 
