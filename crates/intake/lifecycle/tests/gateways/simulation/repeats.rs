@@ -12,6 +12,9 @@ use super::{
 /// Time for which a request may be under way, or a delivery unrecorded, and in which gateways notice a fault.
 const MARGIN: Duration = Duration::from_secs(6);
 
+/// Time for which a gateway that has released its journal in an outage takes none, and so goes on writing locally.
+const REST_AFTER_RELEASE: Duration = Duration::from_secs(10);
+
 struct Fault {
     /// An event that is sent in this time can get into two journals.
     doubles_writes: Range<Duration>,
@@ -41,7 +44,8 @@ impl Repeats {
 
     /// Once gateways have noticed an outage, they write each event to one local journal.
     pub(super) fn note_outage(&mut self, time: Range<Duration>) {
-        self.outages.push(with_margins(time.clone()));
+        let without_journal = time.start..time.end + REST_AFTER_RELEASE;
+        self.outages.push(with_margins(without_journal));
         self.faults.push(Fault {
             doubles_writes: with_margins(time.start..time.start),
             span: with_margins(time),
