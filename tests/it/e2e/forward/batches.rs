@@ -164,6 +164,36 @@ async fn another_grouping_adds_only_what_is_missing(shop: &Shop) {
 }
 
 #[tokio::test]
+async fn a_repeat_sends_the_dead_letters_of_a_batch_once_and_in_their_order() {
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
+    shop.destination("mail", json!({ "url": service.url }))
+        .await;
+    let entries =
+        |when: &str| json!([{ "name": "mail", "key": "'all'", "ordered": true, "when": when }]);
+    let output = json!({ "destinations": entries("body.missing == 1") });
+    shop.batch_ingestor(json!({ "normalize": null, "output": output }))
+        .await;
+    // Tokio interrupts a task after 128 steps.
+    let customers = Vec::from_iter((0..150).map(|n| format!("cus_{n}")));
+    let list = Vec::from_iter(customers.iter().map(|it| (it.as_str(), "opened")));
+    shop.post_signed(&batch(1, &list)).await;
+    shop.set_entries(entries("true")).await;
+    eventually("the mended `when` is in force", async || {
+        shop.post_signed(&batch(1, &[NEW_ENTRY])).await;
+        !service.accepted().is_empty()
+    })
+    .await;
+    for attempt in [2, 3] {
+        shop.post_signed(&batch(attempt, &list)).await;
+    }
+    shop.until_entry("mail", |it| it.sent > 150 && it.backlog == 0)
+        .await;
+    let arrived = Vec::from_iter(service.accepted().into_iter().map(|(_, body)| body));
+    let sent = Vec::from_iter(list.iter().map(|it| Bytes::from(batch(1, &[*it]))));
+    assert_eq!(arrived[1..], sent);
+}
+
+#[tokio::test]
 async fn each_entry_becomes_an_observation() {
     let shop = Shop::start(1).await;
     let event_type = json!({ "value": null, "expression": "body.events[0].type" });

@@ -68,6 +68,22 @@ pub(super) struct Sequel {
     /// The queues that get a copy, in the order of their positions.
     pub(super) forward_queues: Vec<QueueId>,
     awaited: Option<Box<AwaitedCopy>>,
+    /// True for a part of a batch whose copies were revived together with the others'.
+    pub(super) are_copies_revived: bool,
+}
+
+impl Sequel {
+    /// Returns the first delivery, if the write has found the event to be a repeat.
+    pub(super) const fn repeated<'a>(
+        &self,
+        stored: &'a Result<Appended, AppendError>,
+    ) -> Option<&'a EarlierDelivery> {
+        match stored {
+            Ok(Appended::Replayed(earlier)) => Some(earlier),
+            Err(AppendError::Conflict(earlier)) if self.is_duplicate_despite_body => Some(earlier),
+            Ok(Appended::Accepted(_)) | Err(_) => None,
+        }
+    }
 }
 
 impl Delivered {
@@ -216,6 +232,7 @@ impl OpenJournal {
             preview,
             forward_queues: Vec::new(),
             awaited: None,
+            are_copies_revived: false,
         }
     }
 
@@ -237,6 +254,9 @@ impl OpenJournal {
         let is_repeat = earlier.is_some();
         // These futures are boxed, because they are rarely needed and would enlarge that of every append.
         let outcome = match earlier {
+            Some(earlier) if sequel.are_copies_revived => {
+                Box::pin(self.revive_mapping(earlier, sequel.replay_by)).await?
+            }
             Some(earlier) => Box::pin(self.revive(earlier, sequel.replay_by)).await?,
             None => StoreOutcome::Stored(first_record, sequel.id),
         };

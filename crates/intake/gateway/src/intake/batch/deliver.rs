@@ -78,8 +78,14 @@ impl OpenJournal {
             let _memory = memory;
             let written = writing.await;
             drop(open_write);
+            let mut repeats = Vec::with_capacity(written.len());
+            for (stored, sequel) in written.iter().zip(&sequels) {
+                repeats.push(sequel.repeated(stored));
+            }
+            let revived = journal.revive_copies_together(&repeats).await;
             let mut results = Vec::with_capacity(written.len());
-            for (stored, sequel) in written.into_iter().zip(sequels) {
+            for (stored, mut sequel) in written.into_iter().zip(sequels) {
+                sequel.are_copies_revived = results.len() < revived;
                 let delivered = journal.follow_write(stored, sequel).await;
                 // An entry's id is its content, so another body doesn't hint at a reused id.
                 results.push(delivered.map(Delivered::with_same_body));
