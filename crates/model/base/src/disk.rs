@@ -87,9 +87,7 @@ pub trait DiskFile: Send + Sync + fmt::Debug + 'static {
     /// Writes all of `bytes` at `offset`; on an error any part may have been written.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
     /// Like [`DiskFile::write_at`], with the repeats among `bytes` in their order. A false one changes nothing.
-    fn write_with_repeats(&self, offset: u64, bytes: &[u8], _repeats: &[Repeat]) -> io::Result<()> {
-        self.write_at(offset, bytes)
-    }
+    fn write_with_repeats(&self, offset: u64, bytes: &[u8], repeats: &[Repeat]) -> io::Result<()>;
     /// Reads into `into` and returns the number of bytes, which falls short only at the end of the file.
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize>;
     /// Makes all writes durable. After an error the unsynced bytes stay in doubt, even if a later sync succeeds.

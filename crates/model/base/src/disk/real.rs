@@ -12,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use rustix::{fs::FallocateFlags, io::Errno};
 
-use super::{Disk, DiskFile, Properties, make_dir};
+use super::{Disk, DiskFile, Properties, Repeat, make_dir};
 
 /// A directory that only this process may use: a lock file keeps other processes out.
 #[derive(Debug)]
@@ -143,6 +143,10 @@ struct RealFile(File);
 impl DiskFile for RealFile {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.0.write_all_at(bytes, offset)
+    }
+
+    fn write_with_repeats(&self, offset: u64, bytes: &[u8], _: &[Repeat]) -> io::Result<()> {
+        self.write_at(offset, bytes)
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {

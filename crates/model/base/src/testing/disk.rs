@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use self::changes::{DirChange, File, PendingWrite};
 use super::seeded::Seeded;
-use crate::disk::{Disk, DiskFile, Properties};
+use crate::disk::{Disk, DiskFile, Properties, Repeat};
 
 /// Faults that a [`SimDisk`] simulates.
 #[derive(Clone, Copy, Debug, Default)]
@@ -390,6 +390,10 @@ impl DiskFile for SimFile {
             sim.file(id)?.record_change(change);
             result
         })
+    }
+
+    fn write_with_repeats(&self, offset: u64, bytes: &[u8], _: &[Repeat]) -> io::Result<()> {
+        self.write_at(offset, bytes)
     }
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {

@@ -3,7 +3,7 @@
 use std::{fmt, io, ops::Range, sync::Arc};
 
 use crate::{
-    disk::{Disk, DiskFile, Properties},
+    disk::{Disk, DiskFile, Properties, Repeat},
     testing::disk::SimDisk,
 };
 
@@ -67,6 +67,9 @@ impl<S: SyncHook> Disk for Hooked<SimDisk, S> {
 impl<S: SyncHook> DiskFile for Hooked<Arc<dyn DiskFile>, S> {
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.inner.write_at(offset, bytes)
+    }
+    fn write_with_repeats(&self, offset: u64, bytes: &[u8], repeats: &[Repeat]) -> io::Result<()> {
+        self.inner.write_with_repeats(offset, bytes, repeats)
     }
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<usize> {
         self.inner.read_at(offset, into)
