@@ -26,4 +26,5 @@ base::declare_mistakes! {
     AnswersBeforeLastPart,
     EnvelopeInEntryId,
     StalledListKeepsItsTime,
+    TakesBeginningOfCopy,
 }

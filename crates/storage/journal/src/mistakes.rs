@@ -20,4 +20,5 @@ base::declare_mistakes! {
     CarriedBodyLosesItsFlag,
     ReadersCountStoredBytes,
     StagesAfterRefusal,
+    WholeListCanBeTorn,
 }

@@ -59,6 +59,13 @@ pub trait Log: Send + Sync + fmt::Debug + 'static {
         groups: &[Group],
     ) -> BoxFuture<'static, Vec<Result<Appended, AppendError>>>;
 
+    /// Like [`Log::append_in_order`], for requests of one Ingestor, but a crash or a refusal leaves all new groups or
+    /// none. A refusal is the only result. It costs a second sync, and is only for a journal on a volume.
+    fn append_whole_list(
+        &self,
+        groups: &[Group],
+    ) -> BoxFuture<'static, Vec<Result<Appended, AppendError>>>;
+
     /// Returns whether the journal compresses the bodies of copies, so that a [`CompressedBody`] saves it that work.
     fn compresses_bodies(&self) -> bool;
 

@@ -108,7 +108,7 @@ impl Intake {
             return Vec::new();
         };
         self.wait_for_earlier_copies(first).await;
-        let results = self.local.deliver_parts(parts, first.spec, memory).await;
+        let results = self.deliver_parts_locally(parts, memory).await;
         let conclude = |result| self.conclude(&self.local, first.route, result);
         results.into_iter().map(conclude).collect()
     }

@@ -31,7 +31,7 @@ use super::{
     purge::PurgeRequest,
     recover::Recovered,
     sharing::Sharing,
-    stage::{StagedCommit, State},
+    stage::{StagedBatch, StagedCommit, State},
     trim::TrimProgress,
 };
 use crate::EventOutcome;
@@ -324,9 +324,7 @@ impl Engine {
                 continue;
             }
             batch.seal(self.crc_seed, (active.id, write_offset), durable_len, now);
-            let (bytes, repeats) = (&batch.bytes, &batch.repeats);
-            result =
-                result.and_then(|()| active.file.write_with_repeats(write_offset, bytes, repeats));
+            result = result.and_then(|()| self.write_batch(&active, write_offset, batch));
             write_offset += to_u64(batch.bytes.len());
         }
         #[cfg(feature = "testing")]
@@ -361,6 +359,17 @@ impl Engine {
                 self.state().fail_commit(staged, &failure);
             }
         }
+    }
+
+    fn write_batch(&self, active: &ActiveSegment, at: u64, batch: &StagedBatch) -> io::Result<()> {
+        if !batch.is_atomic {
+            return (active.file).write_with_repeats(at, &batch.bytes, &batch.repeats);
+        }
+        // Recovery ends at a missing header, so it finds no entry before all are durable.
+        let (header, entries) = batch.bytes.split_at(BATCH_HEADER_LEN);
+        active.file.write_at(at + to_u64(header.len()), entries)?;
+        self.sync(active)?;
+        active.file.write_at(at, header)
     }
 
     fn sync(&self, active: &ActiveSegment) -> io::Result<()> {

@@ -49,6 +49,13 @@ impl Log for Wal {
         self.engine.append_in_order(groups)
     }
 
+    fn append_whole_list(
+        &self,
+        groups: &[Group],
+    ) -> BoxFuture<'static, Vec<Result<Appended, AppendError>>> {
+        self.engine.append_whole_list(groups)
+    }
+
     fn compresses_bodies(&self) -> bool {
         self.engine.compresses_bodies
     }

@@ -12,6 +12,7 @@ mod repeats;
 pub(super) mod shares;
 mod subscriber_room;
 mod volume_room;
+mod whole_list;
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -71,6 +72,8 @@ pub(super) struct StagedBatch {
     pub(super) entries: Vec<StagedEntry>,
     /// The parts of `bytes` that an event's copies have in common.
     pub(super) repeats: Vec<Repeat>,
+    /// True if a crash must leave all entries or none.
+    pub(super) is_atomic: bool,
     location: (SegmentId, u64),
 }
 

@@ -10,6 +10,7 @@ mod erasure;
 mod filtered;
 mod id_files;
 mod remains;
+mod whole_lists;
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 

@@ -7,13 +7,14 @@ use futures::FutureExt as _;
 use super::{PartsMemory, body_bytes, is_much_work};
 use crate::{
     intake::{
+        Intake,
         copies::is_slow_to_read,
         deliver::{Delivered, Sequel},
-        store::Submission,
+        store::{Submission, may_be_ordered},
     },
     journals::OpenJournal,
 };
-use base::{Group, blocking::run_blocking_if};
+use base::{Group, blocking::run_blocking_if, planted};
 use decide::forward::CompiledQueue;
 use endpoint::routes::Spec;
 use journal::AppendError;
@@ -21,6 +22,35 @@ use journal::AppendError;
 /// Number of parts whose copies are built and staged at once. Other appends wait while they are staged, and a store
 /// takes a commit for each such write.
 const PARTS_PER_WRITE: usize = 1_024;
+
+/// What a crash or a refusal may leave of a list.
+#[derive(Clone, Copy)]
+enum Leaves {
+    Beginning,
+    AllOrNothing,
+}
+
+impl Intake {
+    /// Like [`OpenJournal::deliver_parts`], for the local journal. With a store, another journal may have the whole
+    /// list, and a mere beginning that is sent after it would end a key with an older part.
+    pub(in crate::intake) async fn deliver_parts_locally(
+        &self,
+        parts: &[Submission<'_>],
+        memory: &PartsMemory,
+    ) -> Vec<Result<Delivered, AppendError>> {
+        let Some(&Submission { route, spec, .. }) = parts.first() else {
+            return Vec::new();
+        };
+        // The gateway that has the sender may know of an ordered subscriber before this one does.
+        let is_ordered = self.has_ordered_output(route, spec) || may_be_ordered(&self.local, spec);
+        if is_ordered && self.choice.has_store() && !planted!(TakesBeginningOfCopy) {
+            let writing =
+                (self.local).write_parts(parts, spec, memory.clone(), Leaves::AllOrNothing);
+            return writing.await;
+        }
+        self.local.deliver_parts(parts, spec, memory).await
+    }
+}
 
 impl OpenJournal {
     /// Returns a result for each part that was begun. All have one, unless one is an error. `spec` is the one that
@@ -33,7 +63,9 @@ impl OpenJournal {
     ) -> Vec<Result<Delivered, AppendError>> {
         let mut all = Vec::with_capacity(parts.len());
         for parts in parts.chunks(PARTS_PER_WRITE) {
-            let results = self.write_parts(parts, spec, memory.clone()).await;
+            let results = self
+                .write_parts(parts, spec, memory.clone(), Leaves::Beginning)
+                .await;
             let is_refused = results.iter().any(Result::is_err);
             all.extend(results);
             if is_refused {
@@ -49,6 +81,7 @@ impl OpenJournal {
         parts: &[Submission<'_>],
         spec: &Spec,
         memory: PartsMemory,
+        leaves: Leaves,
     ) -> Vec<Result<Delivered, AppendError>> {
         let Some(&first) = parts.first() else {
             return Vec::new();
@@ -67,7 +100,10 @@ impl OpenJournal {
                 let prepare =
                     |part: &Submission<'_>| self.prepare(Submission { spec, ..*part }, &queues);
                 let (groups, sequels): (Vec<_>, Vec<_>) = parts.iter().map(prepare).unzip();
-                let writing = self.log.append_in_order(&groups);
+                let writing = match leaves {
+                    Leaves::Beginning => self.log.append_in_order(&groups),
+                    Leaves::AllOrNothing => self.log.append_whole_list(&groups),
+                };
                 let copies: Vec<_> = groups.into_iter().flat_map(|it| it.copies).collect();
                 self.note_lanes(open_write.as_ref(), &copies);
                 (writing, sequels)

@@ -220,7 +220,7 @@ impl Intake {
             self.pass_gate_with_parts(ring, &parts, &batch.memory)
                 .await?
         } else {
-            let delivering = self.local.deliver_parts(&parts, &batch.spec, &batch.memory);
+            let delivering = self.deliver_parts_locally(&parts, &batch.memory);
             let results = delivering.await.into_iter();
             let concluded = results.map(|it| self.conclude(&self.local, &batch.route, it));
             concluded.collect::<Result<Vec<Stored>, _>>()?

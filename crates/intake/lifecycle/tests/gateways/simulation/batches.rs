@@ -54,6 +54,9 @@ const SLOW_WRITE: Duration = Duration::from_secs(1);
 /// An entry that a nearly full share refuses, although it has room for many small ones.
 const LARGE_ENTRY: usize = 60 << 10;
 
+/// An entry that no journal compresses. With the history's copies, a share of 1 MiB takes three at once.
+const PLAIN_ENTRY: usize = 130 << 10;
+
 /// The 0.7 s for which a gateway waits for deliveries, and the time for one second copy.
 const ONE_WAIT: Duration = Duration::from_millis(1_200);
 
@@ -71,6 +74,7 @@ enum Scene {
     Gate,
     SlowStore,
     CutOffList,
+    FullKeepers,
 }
 
 impl Scene {
@@ -83,6 +87,7 @@ impl Scene {
             Self::Gate => return gate(fleet, [HOOK, ORDERS, SHARED].map(sender)).await,
             Self::SlowStore => return slow_store(fleet, sender(HOOK)).await,
             Self::CutOffList => return cut_off_list(fleet, sender(ORDERS)).await,
+            Self::FullKeepers => return full_keepers(fleet, sender(ORDERS)).await,
             Self::Kills(repeats) => {
                 send_during(senders, faults::kills(fleet, counts, repeats)).await?;
             }
@@ -187,6 +192,30 @@ async fn cut_off_list(fleet: &Fleet, sender: BatchSender<'_>) -> Verdict {
     rules::require_keys_end_with_newest(&ledger)
 }
 
+/// Each gateway gets a list for one key while the store is away, and has room for less than two. The first list and
+/// its copy take two gateways, so the third finds only keepers with room for a beginning.
+async fn full_keepers(fleet: &Fleet, sender: BatchSender<'_>) -> Verdict {
+    let sender = sender.with_sizes(&[PLAIN_ENTRY]);
+    fleet.set_services(ServiceState::Down);
+    begin_outage(fleet).await?;
+    let mut lists = Vec::new();
+    for pod in fleet.pods() {
+        let list = sender.new_entries(3);
+        for &number in &list {
+            fleet.ledger.lock().0[number].customer = list[0];
+        }
+        sender.post(pod, &list).await;
+        lists.push(list);
+    }
+    judge(fleet).await?;
+    let ledger = fleet.ledger.lock();
+    rules::require_keys_end_with_newest(&ledger)?;
+    let mut arrivals = Vec::from_iter(lists.iter().map(|it| ledger.0[it[0]].arrivals.len()));
+    arrivals.sort_unstable();
+    let rule = format!("the lists aren't refused, left without a copy, and copied: {arrivals:?}");
+    require(arrivals == [0, 1, 2], &rule)
+}
+
 /// Sends each list to one gateway while the store is away, and then destroys that gateway's volume.
 async fn gate<const N: usize>(fleet: &Fleet, senders: [BatchSender<'_>; N]) -> Verdict {
     begin_outage(fleet).await?;
@@ -240,7 +269,7 @@ async fn split_batches(fleet: &Fleet) {
 
 fn play(seed: u64, scene: Scene, mistakes: Mistakes) -> Outcome {
     let mut config = flags(seed, &[]);
-    if scene == Scene::FullQuotas {
+    if matches!(scene, Scene::FullQuotas | Scene::FullKeepers) {
         config.journal.share_bytes = Some(Bytes::mib(1));
         config.store.compression = StoreCompression::Off;
     }
@@ -298,6 +327,23 @@ fn the_rounds_of_a_batch_share_their_waits_within_the_rings_memory() {
 fn a_key_ends_with_its_last_entry_after_a_stall_has_cut_off_its_list() {
     // The seed chooses the journals' ids, and only some of those would put the beginning last.
     assert_rules_hold(|seed| play(seed, Scene::CutOffList, &[]), seeds().take(2));
+}
+
+#[test]
+fn a_key_ends_with_its_last_entry_when_keepers_lack_room_for_its_list() {
+    assert_rules_hold(|seed| play(seed, Scene::FullKeepers, &[]), seeds().take(2));
+}
+
+#[test]
+#[ignore = "plants mistakes: make test-long"]
+fn full_keepers_find_a_copy_that_is_cut_off() {
+    use gateway::mistakes::Mistake::TakesBeginningOfCopy;
+    let cases: &[(Mistakes, Scene, &str)] = &[(
+        &[&TakesBeginningOfCopy],
+        Scene::FullKeepers,
+        "ends with an older",
+    )];
+    assert_all_are_found(cases, play);
 }
 
 #[test]

@@ -39,6 +39,47 @@ pub(in crate::wal) enum StageResult {
     },
 }
 
+/// What a write must wait for before it tries again.
+#[derive(Debug)]
+pub(super) enum Obstacle {
+    /// As [`StageResult::RetryAfter`].
+    Commit(Arc<CommitResult>),
+    /// As [`StageResult::NeedsTurn`].
+    NoTurn,
+}
+
+impl EncodedGroup {
+    fn events(&self) -> impl Iterator<Item = &EncodedEvent> {
+        self.copies.iter().chain([&self.event])
+    }
+
+    pub(super) fn stored_len(&self) -> usize {
+        let lengths = self.events().map(|it| it.payload_len() + ENTRY_HEADER_LEN);
+        lengths.sum()
+    }
+}
+
+impl State {
+    /// Returns the result for an event whose idempotency key is remembered, or is being written.
+    pub(super) fn find_key(&self, ingestor: u32, event: &EncodedEvent) -> Option<StageResult> {
+        let key = event.key.as_ref()?;
+        if let Some(slot) = self.index.keys.get(ingestor, &key.hash, event.accepted_at) {
+            return Some(StageResult::KnownKey {
+                known_key: *slot,
+                is_same_payload: slot.digest_prefix == key.digest_prefix,
+            });
+        }
+        let commit = self.pending_keys.get(&(ingestor, key.hash))?;
+        Some(StageResult::RetryAfter(Arc::clone(commit)))
+    }
+
+    pub(super) fn check_specs(&self, group: &EncodedGroup) -> Result<(), AppendError> {
+        let has_spec = |it: &EncodedEvent| self.index.spec(&it.spec).is_some_and(Spec::has_text);
+        let without_spec = group.events().find(|it| !has_spec(it));
+        without_spec.map_or(Ok(()), |it| Err(AppendError::UnknownSpec(it.spec)))
+    }
+}
+
 impl Engine {
     /// Adds an event and its copies for forward queues to the next group commit. None is added if the event's
     /// idempotency key came before, if the journal lacks one of their specs, or if there is no room for all.
@@ -56,27 +97,13 @@ impl Engine {
         group: &EncodedGroup,
         large_turn: Option<&FairGuard>,
     ) -> Result<StageResult, AppendError> {
-        let (copies, encoded) = (&group.copies, &group.event);
-        let all = || copies.iter().chain([encoded]);
-        let len: usize = all().map(|it| it.payload_len() + ENTRY_HEADER_LEN).sum();
+        let (encoded, len) = (&group.event, group.stored_len());
         state.check_accepting()?;
         let ingestor = state.index.intern_ingestor(&encoded.ingestor);
-        if let Some(key) = &encoded.key {
-            let keys = &state.index.keys;
-            if let Some(slot) = keys.get(ingestor, &key.hash, encoded.accepted_at) {
-                return Ok(StageResult::KnownKey {
-                    known_key: *slot,
-                    is_same_payload: slot.digest_prefix == key.digest_prefix,
-                });
-            }
-            if let Some(commit) = state.pending_keys.get(&(ingestor, key.hash)) {
-                return Ok(StageResult::RetryAfter(Arc::clone(commit)));
-            }
+        if let Some(repeat) = state.find_key(ingestor, encoded) {
+            return Ok(repeat);
         }
-        let has_spec = |it: &EncodedEvent| state.index.spec(&it.spec).is_some_and(Spec::has_text);
-        if let Some(without_spec) = all().find(|it| !has_spec(it)) {
-            return Err(AppendError::UnknownSpec(without_spec.spec));
-        }
+        state.check_specs(group)?;
         if let StoredOrigin::Replay(letter) = encoded.origin
             && !encoded.may_replay_again
             && (state.pending_replays.contains(&letter) || state.index.is_replayed(letter))
@@ -92,30 +119,52 @@ impl Engine {
             }
         }
         self.take_volume_room(state, ingestor, to_u64(len))?;
-        if !is_large(len) {
-            if let Err(renewal) = self.take_share(state, ingestor, len) {
-                return Ok(StageResult::RetryAfter(renewal));
-            }
-        } else if large_turn.is_none() {
-            return Ok(StageResult::NeedsTurn);
+        Ok(match self.join_commit(state, ingestor, len, large_turn) {
+            Ok(()) => self.stage_group(state, group, ingestor),
+            Err(Obstacle::Commit(commit)) => StageResult::RetryAfter(commit),
+            Err(Obstacle::NoTurn) => StageResult::NeedsTurn,
+        })
+    }
+
+    /// Takes room for `len` bytes in the next group commit.
+    pub(super) fn join_commit(
+        &self,
+        state: &mut State,
+        ingestor: u32,
+        len: usize,
+        large_turn: Option<&FairGuard>,
+    ) -> Result<(), Obstacle> {
+        if is_large(len) {
+            return large_turn.and(Some(())).ok_or(Obstacle::NoTurn);
         }
+        self.take_share(state, ingestor, len)
+            .map_err(Obstacle::Commit)
+    }
+
+    /// Adds a group that has passed all checks to the next group commit.
+    pub(super) fn stage_group(
+        &self,
+        state: &mut State,
+        group: &EncodedGroup,
+        ingestor: u32,
+    ) -> StageResult {
         let events = &mut state.staged.events;
         events
             .bytes
-            .reserve(BATCH_HEADER_LEN + len + FILTERED_END_BYTES);
+            .reserve(BATCH_HEADER_LEN + group.stored_len() + FILTERED_END_BYTES);
         let first_at = events.next_offset();
         events.repeats.extend(group.repeats.iter().map(|it| Repeat {
             at: first_at + it.at,
             ..*it
         }));
         // The copies come first. A crash leaves a prefix of a write, so an idempotency key never survives without them.
-        for copy in copies {
+        for copy in &group.copies {
             let queue = state.index.intern_ingestor(&copy.ingestor);
             self.stage_event(state, copy, queue);
         }
-        let staged = self.stage_event(state, encoded, ingestor);
+        let staged = self.stage_event(state, &group.event, ingestor);
         self.wake_committer(state);
-        Ok(staged)
+        staged
     }
 
     /// Checks whether an Ingestor or one of its queues may store `bytes` more.
