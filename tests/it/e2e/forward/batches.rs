@@ -194,6 +194,37 @@ async fn a_repeat_sends_the_dead_letters_of_a_batch_once_and_in_their_order() {
 }
 
 #[tokio::test]
+async fn a_repeat_maps_the_dead_letters_of_a_batch_again_once() {
+    let shop = Shop::start(1).await;
+    let mapping = |expression: &str| json!({ "normalize": { "eventType": { "value": null, "expression": expression } } });
+    shop.batch_ingestor(mapping("body.events[0].missing")).await;
+    let customers = Vec::from_iter((0..40).map(|n| format!("cus_{n}")));
+    let list = Vec::from_iter(customers.iter().map(|it| (it.as_str(), "opened")));
+    shop.post_signed(&batch(1, &list)).await;
+    let have_failed = |status: IngestorStatus| status.counters.filter(|it| it.dead_lettered == 40);
+    shop.until_status("all have failed", have_failed).await;
+
+    let mended = json!({ "spec": mapping("body.events[0].type") });
+    shop.api::<Ingestor>().await.merge("hook", mended).await;
+    let observations = shop.api::<api::Observation>().await;
+    eventually("the mended mapping is in force", async || {
+        shop.post_signed(&batch(1, &[NEW_ENTRY])).await;
+        !observations.items().await.is_empty()
+    })
+    .await;
+    for (attempt, was_known) in [(2, false), (3, true)] {
+        let answer = shop.post_signed(&batch(attempt, &list)).await;
+        assert_eq!(
+            answer.headers.contains_key("idempotency-replayed"),
+            was_known
+        );
+    }
+    let are_observed = |status: IngestorStatus| status.counters.filter(|it| it.observed == 41);
+    shop.until_status("all are observed", are_observed).await;
+    assert_eq!(observations.items().await.len(), 41);
+}
+
+#[tokio::test]
 async fn each_entry_becomes_an_observation() {
     let shop = Shop::start(1).await;
     let event_type = json!({ "value": null, "expression": "body.events[0].type" });

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, sync::Arc, time::Instant};
 
-use super::{confirm::AwaitedCopy, preview::Preview};
+use super::{confirm::AwaitedCopy, preview::Preview, revive::Repeat};
 use crate::{
     answer::ResponseFormat, body::BodyMemory, intake::store::Submission, journals::OpenJournal,
 };
@@ -68,21 +68,23 @@ pub(super) struct Sequel {
     /// The queues that get a copy, in the order of their positions.
     pub(super) forward_queues: Vec<QueueId>,
     awaited: Option<Box<AwaitedCopy>>,
-    /// True for a part of a batch whose copies were revived together with the others'.
-    pub(super) are_copies_revived: bool,
+    /// Set for a repeated part of a batch whose dead letters were revived together with the others'.
+    pub(super) revived: Option<StoreOutcome>,
 }
 
 impl Sequel {
-    /// Returns the first delivery, if the write has found the event to be a repeat.
+    /// `None`: the write hasn't found the event to be a repeat.
     pub(super) const fn repeated<'a>(
         &self,
         stored: &'a Result<Appended, AppendError>,
-    ) -> Option<&'a EarlierDelivery> {
-        match stored {
-            Ok(Appended::Replayed(earlier)) => Some(earlier),
-            Err(AppendError::Conflict(earlier)) if self.is_duplicate_despite_body => Some(earlier),
-            Ok(Appended::Accepted(_)) | Err(_) => None,
-        }
+    ) -> Option<Repeat<'a>> {
+        let earlier = match stored {
+            Ok(Appended::Replayed(earlier)) => earlier,
+            Err(AppendError::Conflict(earlier)) if self.is_duplicate_despite_body => earlier,
+            Ok(Appended::Accepted(_)) | Err(_) => return None,
+        };
+        let (spec, _) = self.replay_by;
+        Some(Repeat { earlier, spec })
     }
 }
 
@@ -232,7 +234,7 @@ impl OpenJournal {
             preview,
             forward_queues: Vec::new(),
             awaited: None,
-            are_copies_revived: false,
+            revived: None,
         }
     }
 
@@ -253,12 +255,10 @@ impl OpenJournal {
         };
         let is_repeat = earlier.is_some();
         // These futures are boxed, because they are rarely needed and would enlarge that of every append.
-        let outcome = match earlier {
-            Some(earlier) if sequel.are_copies_revived => {
-                Box::pin(self.revive_mapping(earlier, sequel.replay_by)).await?
-            }
-            Some(earlier) => Box::pin(self.revive(earlier, sequel.replay_by)).await?,
-            None => StoreOutcome::Stored(first_record, sequel.id),
+        let outcome = match (sequel.revived, earlier) {
+            (Some(outcome), _) => outcome,
+            (None, Some(earlier)) => Box::pin(self.revive(earlier, sequel.replay_by)).await?,
+            (None, None) => StoreOutcome::Stored(first_record, sequel.id),
         };
         let (record, is_duplicate) = self.count(&outcome);
         if let Some(preview) = sequel.preview {

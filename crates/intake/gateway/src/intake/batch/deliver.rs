@@ -118,10 +118,11 @@ impl OpenJournal {
             for (stored, sequel) in written.iter().zip(&sequels) {
                 repeats.push(sequel.repeated(stored));
             }
-            let revived = journal.revive_copies_together(&repeats).await;
+            let revived = journal.revive_together(&repeats).await;
+            let mut revived = revived.unwrap_or_default().into_iter();
             let mut results = Vec::with_capacity(written.len());
             for (stored, mut sequel) in written.into_iter().zip(sequels) {
-                sequel.are_copies_revived = results.len() < revived;
+                sequel.revived = revived.next().flatten();
                 let delivered = journal.follow_write(stored, sequel).await;
                 // An entry's id is its content, so another body doesn't hint at a reused id.
                 results.push(delivered.map(Delivered::with_same_body));
