@@ -13,7 +13,7 @@ use crate::{
     without_payloads,
 };
 use admin::{
-    history::{Delivery, Outcome, Place, Places, Progress, Selection},
+    history::{Delivery, EventListPosition, EventListRange, Outcome, Progress, Selection},
     search_terms::{TypeFilter, text_term},
     sessions::Scope,
     undelivered::senders_id,
@@ -35,7 +35,7 @@ pub(crate) struct Filter {
     namespace: String,
     source: String,
     pub(crate) times: Range<Millis>,
-    places: Option<Box<Places>>,
+    list_range: Option<Box<EventListRange>>,
     condition: Option<Condition>,
     /// In lower case.
     text: Option<String>,
@@ -136,7 +136,7 @@ impl Filter {
             namespace: namespace.to_owned(),
             source: name.to_owned(),
             times: since..selection.until.map_or(Millis(i64::MAX), millis),
-            places: selection.places.clone(),
+            list_range: selection.list_range.clone(),
             condition,
             text: selection.contains.as_deref().map(text_term),
             searches_payloads: true,
@@ -171,9 +171,12 @@ impl Filter {
     }
 
     /// `ingestor` is a name without its namespace.
-    pub(crate) fn includes_place(&self, ingestor: &str, event: &Event) -> bool {
-        let place = || Place::of(to_timestamp(event.accepted_at), ingestor, &event.event_id);
-        self.places.as_ref().is_none_or(|it| it.contains(&place()))
+    pub(crate) fn is_in_list_range(&self, ingestor: &str, event: &Event) -> bool {
+        let position =
+            || EventListPosition::of(to_timestamp(event.accepted_at), ingestor, &event.event_id);
+        self.list_range
+            .as_ref()
+            .is_none_or(|it| it.contains(&position()))
     }
 
     /// Returns the text to look for, if it could be a `webhook-id`. A part of one would match by chance.
@@ -257,7 +260,7 @@ impl Filter {
             }
             crate::recent::mentions(event, request_id, text)
         };
-        if !self.includes_time(event.accepted_at) || !self.includes_place(&self.source, event) {
+        if !self.includes_time(event.accepted_at) || !self.is_in_list_range(&self.source, event) {
             return false;
         }
         progress.searched += u64::from(self.is_for_erasure);

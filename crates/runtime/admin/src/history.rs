@@ -2,8 +2,8 @@
 //! them. Each call does a bounded part of the work, and its answer says where the next one goes on.
 
 mod deliveries;
+mod list_order;
 mod live;
-mod places;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use jiff::Timestamp;
@@ -13,8 +13,8 @@ use sha2::{Digest as _, Sha256};
 
 pub use self::{
     deliveries::{Attempt, Delivery, Outcome, UserChange},
+    list_order::{EventListPosition, EventListRange},
     live::{LiveAnswer, LiveRequest},
-    places::{Place, Places},
 };
 use base::{Event, IngestorUid, Millis, Origin, PackedHeaders, PayloadDigest, SpecDigest};
 
@@ -54,8 +54,8 @@ pub struct Selection {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub types: Option<String>,
     /// Part of the order of a list in which the event is.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub places: Option<Box<Places>>,
+    #[serde(rename = "places", skip_serializing_if = "Option::is_none")]
+    pub list_range: Option<Box<EventListRange>>,
 }
 
 /// Asks for the next events of a selection, the newest first.

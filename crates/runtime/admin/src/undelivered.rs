@@ -51,7 +51,7 @@ pub struct ListAnswer {
     pub failures: u64,
     /// For an erasure, the number of events that the filter has looked at.
     pub searched: u64,
-    /// True if an event was within the selection's times, but not within its `places`.
+    /// True if an event was within the selection's times, but not within its `list_range`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_passed_over: bool,
     #[serde(skip_serializing_if = "Option::is_none")]

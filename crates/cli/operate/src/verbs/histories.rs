@@ -98,7 +98,7 @@ impl JournalSearch {
         search.selection.ingestor =
             format!("{}/{}", client.namespace().unwrap_or_default(), first.name);
         search.cursor = first.cursor;
-        search.selection.places = first.newest.wanted_places(query.before());
+        search.selection.list_range = first.newest.wanted_range(query.before());
         if let Some(floor) = first.newest.floor() {
             (search.selection.since, search.limit) = (Some(floor), None);
         }

@@ -46,7 +46,7 @@ impl Listing<'_> {
             self.newest.add(event);
         }
         self.request.cursor = answer.next.take();
-        self.request.selection.places = self.newest.wanted_places(query.before());
+        self.request.selection.list_range = self.newest.wanted_range(query.before());
         let Some(floor) = self.newest.floor() else {
             return;
         };
@@ -66,7 +66,7 @@ impl Listing<'_> {
         let mut request = self.request.clone();
         let selection = &mut request.selection;
         (selection.since, selection.contains, selection.condition) = (None, None, None);
-        selection.places = None;
+        selection.list_range = None;
         request.newest = request.newest.map(|_| 1);
         // The search's own next request reports a failure.
         let answer = self.client.undelivered(&request).await.ok()?;

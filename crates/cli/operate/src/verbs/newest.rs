@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::paging::Cursor;
-use admin::history::{KeptRequest, Places};
+use admin::history::{EventListRange, KeptRequest};
 use decide::names::ENTRY_ID_PREFIX;
 
 /// Length of the digest in an entry's id, which tells that from a sender's own id with the same beginning.
@@ -21,7 +21,7 @@ const ENTRY_DIGITS: usize = 32;
 pub(super) struct Newest {
     /// `None`: the search reads all.
     limit: Option<usize>,
-    places: BTreeSet<Cursor>,
+    cursors: BTreeSet<Cursor>,
     has_met_batch: bool,
 }
 
@@ -29,7 +29,7 @@ impl Newest {
     pub(super) const fn new(limit: Option<usize>) -> Self {
         Self {
             limit,
-            places: BTreeSet::new(),
+            cursors: BTreeSet::new(),
             has_met_batch: false,
         }
     }
@@ -47,9 +47,9 @@ impl Newest {
         let Some(limit) = self.limit else {
             return;
         };
-        self.places.insert(Cursor::of(event));
-        if self.places.len() > limit {
-            self.places.pop_first();
+        self.cursors.insert(Cursor::of(event));
+        if self.cursors.len() > limit {
+            self.cursors.pop_first();
         }
     }
 
@@ -60,17 +60,17 @@ impl Newest {
 
     /// Returns the place of the last event within the limit. `None`: the limit isn't reached.
     pub(super) fn last_needed(&self) -> Option<&Cursor> {
-        let is_full = Some(self.places.len()) == self.limit;
-        self.places.first().filter(|_| is_full)
+        let is_full = Some(self.cursors.len()) == self.limit;
+        self.cursors.first().filter(|_| is_full)
     }
 
-    /// Returns the places to ask for, if times are too coarse. A gateway of 0.7.0 makes no batch, and refuses them.
-    pub(super) fn wanted_places(&self, before: Option<&Cursor>) -> Option<Box<Places>> {
-        let places = Places {
-            from: self.last_needed().map(Cursor::to_place),
-            before: before.map(Cursor::to_place),
+    /// Returns the range to ask for, if times are too coarse. A gateway of 0.7.0 makes no batch, and refuses that.
+    pub(super) fn wanted_range(&self, before: Option<&Cursor>) -> Option<Box<EventListRange>> {
+        let range = EventListRange {
+            from: self.last_needed().map(Cursor::to_list_position),
+            before: before.map(Cursor::to_list_position),
         };
-        (self.has_met_batch && places != Places::default()).then(|| Box::new(places))
+        (self.has_met_batch && range != EventListRange::default()).then(|| Box::new(range))
     }
 }
 
@@ -91,8 +91,9 @@ mod tests {
         let (mut newest, mut answers) = (Newest::new(Some(50)), 0);
         let mut unread = stored.iter().peekable();
         while unread.peek().is_some() {
-            let places = newest.wanted_places(before).unwrap_or_default();
-            let is_asked_for = |it: &&KeptRequest| places.contains(&Cursor::of(it).to_place());
+            let range = newest.wanted_range(before).unwrap_or_default();
+            let is_asked_for =
+                |it: &&KeptRequest| range.contains(&Cursor::of(it).to_list_position());
             let asked_for = unread.by_ref().filter(is_asked_for);
             let answer: Vec<_> = asked_for.take(100).cloned().collect();
             newest.look_for_batch(&answer);
@@ -103,7 +104,7 @@ mod tests {
             }
             answers += 1;
         }
-        (newest.places.into_iter().collect(), answers)
+        (newest.cursors.into_iter().collect(), answers)
     }
 
     #[test]
@@ -124,7 +125,7 @@ mod tests {
         let (mut newest, event) = (Newest::new(Some(1)), event(7, "field/entry-1"));
         newest.look_for_batch(std::slice::from_ref(&event));
         newest.add(&event);
-        assert_eq!(newest.wanted_places(Some(&Cursor::of(&event))), None);
+        assert_eq!(newest.wanted_range(Some(&Cursor::of(&event))), None);
     }
 
     #[test]

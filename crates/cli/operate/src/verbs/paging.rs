@@ -22,7 +22,7 @@ use super::{
     name_of,
 };
 use admin::{
-    history::{KeptRequest, Place},
+    history::{EventListPosition, KeptRequest},
     wire::parse_record_id,
 };
 use base::time::Clock;
@@ -41,7 +41,7 @@ const MILLISECOND: Duration = Duration::from_millis(1);
 
 /// A place in the order of events. A page has the events before it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Cursor(Place);
+pub struct Cursor(EventListPosition);
 
 /// Some events, the newest first.
 #[derive(Debug)]
@@ -70,13 +70,17 @@ impl Cursor {
     #[must_use]
     pub fn of(event: &KeptRequest) -> Self {
         let ingestor = name_of(&event.ingestor);
-        Self(Place::of(event.accepted_at, ingestor, &event.event_id))
+        Self(EventListPosition::of(
+            event.accepted_at,
+            ingestor,
+            &event.event_id,
+        ))
     }
 
     /// Returns the place in front of all events of a millisecond.
     const fn before(time: Timestamp) -> Self {
         let key = String::new();
-        Self(Place { time, key })
+        Self(EventListPosition { time, key })
     }
 
     /// Returns the place behind all events of a millisecond.
@@ -88,7 +92,7 @@ impl Cursor {
         self.0.time
     }
 
-    pub(super) fn to_place(&self) -> Place {
+    pub(super) fn to_list_position(&self) -> EventListPosition {
         self.0.clone()
     }
 
@@ -115,7 +119,7 @@ impl FromStr for Cursor {
             let (millis, key) = text.split_once('_')?;
             let time = Timestamp::from_millisecond(millis.parse().ok()?).ok()?;
             let key = key.to_owned();
-            Some(Self(Place { time, key }))
+            Some(Self(EventListPosition { time, key }))
         };
         parse().ok_or("the link names no page of events: search again, from the first page")
     }

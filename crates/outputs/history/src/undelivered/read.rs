@@ -152,7 +152,7 @@ impl Undelivered<'_> {
         let is_search = request.id.is_some()
             || !filter.whole_ids.is_empty()
             || request.searches_payloads()
-            || request.selection.places.is_some();
+            || request.selection.list_range.is_some();
         while lookups < MAX_LOOKUPS
             && (is_search || count < MAX_EVENTS)
             && bytes < MAX_BYTES
@@ -251,7 +251,7 @@ impl Undelivered<'_> {
         letters.reverse();
         let cursor = |at: Millis, name| format!("{}@{name}", at.0);
         // Within a batch, most of what is read is dropped.
-        let count = match request.selection.places {
+        let count = match request.selection.list_range {
             Some(_) => MAX_LOOKUPS,
             None => count.min(MAX_EVENTS),
         };
