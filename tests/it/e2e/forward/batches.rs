@@ -205,7 +205,10 @@ async fn a_repeat_maps_the_dead_letters_of_a_batch_again_once() {
     shop.until_status("all have failed", have_failed).await;
 
     let mended = json!({ "spec": mapping("body.events[0].type") });
-    shop.api::<Ingestor>().await.merge("hook", mended).await;
+    shop.api::<Ingestor>()
+        .await
+        .merge_patch("hook", mended)
+        .await;
     let observations = shop.api::<api::Observation>().await;
     eventually("the mended mapping is in force", async || {
         shop.post_signed(&batch(1, &[NEW_ENTRY])).await;
@@ -215,7 +218,10 @@ async fn a_repeat_maps_the_dead_letters_of_a_batch_again_once() {
     for (attempt, was_known) in [(2, false), (3, true)] {
         let answer = shop.post_signed(&batch(attempt, &list)).await;
         assert_eq!(
-            answer.headers.contains_key("idempotency-replayed"),
+            answer
+                .headers
+                .iter()
+                .any(|(name, _)| name == "idempotency-replayed"),
             was_known
         );
     }

@@ -12,7 +12,7 @@ use journal::{AppendError, DeadLetter, EarlierDelivery};
 
 /// Bytes of bodies and headers from which revived events are appended. They are in memory together, and keep their
 /// order only within their namespace's share of a commit.
-const GROUP_BYTES: usize = 2 << 20;
+const GROUP_BYTES: usize = 1 << 20;
 
 /// A part that the journal had already.
 pub(in crate::intake) struct Repeat<'a> {
@@ -33,7 +33,7 @@ struct Group {
 /// The first replay for the mapping, by the index of its part.
 type FirstReplays = BTreeMap<usize, RecordId>;
 
-fn bytes_of(event: &Event) -> usize {
+const fn bytes_of(event: &Event) -> usize {
     event.body.len() + event.headers.packed_len()
 }
 
