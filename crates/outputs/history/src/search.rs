@@ -16,7 +16,7 @@ use crate::{
     filter::{Filter, has_delivery},
 };
 use admin::{
-    history::{Progress, Selection},
+    history::{Outcome, Progress, Selection},
     sessions::Scope,
 };
 use api::decision::Identity;
@@ -158,21 +158,13 @@ impl History {
                 .await?;
             searched += found.progress.searched;
             found.progress.searched = searched;
-            let mut deliveries = self
-                .deliveries(&found.events, Detail::Outcome)
-                .await
-                .into_iter();
-            found.events.retain(|_| {
-                deliveries
-                    .next()
-                    .is_some_and(|all| has_delivery(&all, destination, selection.outcome))
-            });
-            if found.events.len() > step.max_events.max(1) {
-                found.events.truncate(step.max_events.max(1));
-                let last = found.events.last();
-                found.progress.next = last.map(|it| it.id.position.0);
-                found.progress.reached = last.map(|it| to_timestamp(it.event.accepted_at));
-            }
+            self.keep_first_with(
+                &mut found,
+                step.max_events.max(1),
+                destination,
+                selection.outcome,
+            )
+            .await;
             let progress = &found.progress;
             let has_warning =
                 !progress.damage.is_empty() || progress.failures > 0 || progress.unsearched > 0;
@@ -181,6 +173,35 @@ impl History {
                 return Ok(found);
             }
             next.cursor = progress.next;
+        }
+    }
+
+    /// Leaves the first `count` events that have a delivery with this Destination and outcome.
+    async fn keep_first_with(
+        &self,
+        found: &mut Found,
+        count: usize,
+        destination: Option<&str>,
+        outcome: Option<Outcome>,
+    ) {
+        // Looking outcomes up costs more than reading, and often the first events all match, as in a failed batch.
+        let rest = found.events.split_off(count.min(found.events.len()));
+        let mut has_more = false;
+        for events in [std::mem::take(&mut found.events), rest] {
+            if found.events.len() == count {
+                has_more = !events.is_empty();
+                break;
+            }
+            let deliveries = self.deliveries(&events, Detail::Outcome).await;
+            let pairs = events.into_iter().zip(deliveries);
+            let matching = pairs.filter(|(_, all)| has_delivery(all, destination, outcome));
+            found.events.extend(matching.map(|(event, _)| event));
+        }
+        if has_more || found.events.len() > count {
+            found.events.truncate(count);
+            let last = found.events.last();
+            found.progress.next = last.map(|it| it.id.position.0);
+            found.progress.reached = last.map(|it| to_timestamp(it.event.accepted_at));
         }
     }
 

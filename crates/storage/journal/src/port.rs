@@ -126,6 +126,13 @@ pub trait Letters: Send + Sync + fmt::Debug + 'static {
     /// Returns one dead letter with its whole event.
     fn letter(&self, id: LetterId) -> BoxFuture<'_, Option<DeadLetter>>;
 
+    /// Does the same for the first of `ids`, until their bodies have `max_bytes`. The result is empty only if `ids` is.
+    fn first_letters(
+        &self,
+        ids: Vec<LetterId>,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Vec<Option<DeadLetter>>>;
+
     /// Returns the dead letters of an event that were not replayed yet, including those of replays that failed again.
     fn unsettled(&self, record: RecordId) -> Vec<LetterId>;
 

@@ -278,20 +278,37 @@ impl Undelivered<'_> {
     ) -> Part {
         let gateway = &self.history.gateway;
         let deadline = gateway.clock.instant() + TIME_SLICE;
-        let mut candidates = Vec::new();
-        let mut bytes = 0;
-        while let Some(&(accepted_at, id)) = unread.split_off_first() {
-            let cursor = cursor_of(accepted_at, LetterName(id));
-            if let Some(letter) = gateway.journal.letter(id).await
-                && let Some(ingestor) =
-                    wanted_ingestor(&letter.event.ingestor, self.letters, self.scope, request)
-            {
-                let candidate = Candidate {
-                    cursor: cursor.clone(),
-                    ..Candidate::failed(letter, ingestor)
-                };
-                bytes += candidate.kept.size();
-                candidates.push(candidate);
+        let (mut candidates, mut bytes) = (Vec::new(), 0);
+        // Finding a queue's Ingestor parses its spec.
+        let mut ingestors = HashMap::new();
+        let mut ingestor_of = |queue: &QueueId| {
+            let find = |queue: &QueueId| wanted_ingestor(queue, self.letters, self.scope, request);
+            ingestors
+                .entry(queue.clone())
+                .or_insert_with_key(find)
+                .clone()
+        };
+        while !unread.is_empty() {
+            // Each call costs a change of threads, which takes longer than to read a small letter.
+            let at_once = count
+                .saturating_sub(candidates.len())
+                .clamp(1, LETTER_BATCH);
+            let ids = unread.iter().take(at_once).map(|(_, id)| *id).collect();
+            let letters = gateway.journal.first_letters(ids, MAX_BYTES - bytes).await;
+            let read = unread.split_off(..letters.len()).unwrap_or_default();
+            let mut cursor = String::new();
+            for (&(accepted_at, id), letter) in read.iter().zip(letters) {
+                cursor = cursor_of(accepted_at, LetterName(id));
+                if let Some(letter) = letter
+                    && let Some(ingestor) = ingestor_of(&letter.event.ingestor)
+                {
+                    let candidate = Candidate {
+                        cursor: cursor.clone(),
+                        ..Candidate::failed(letter, ingestor)
+                    };
+                    bytes += candidate.kept.size();
+                    candidates.push(candidate);
+                }
             }
             let is_full = candidates.len() >= count || bytes >= MAX_BYTES;
             if !unread.is_empty() && (is_full || gateway.clock.instant() >= deadline) {

@@ -167,6 +167,17 @@ impl Letters for Wal {
             .boxed()
     }
 
+    fn first_letters(
+        &self,
+        ids: Vec<LetterId>,
+        max_bytes: usize,
+    ) -> BoxFuture<'_, Vec<Option<DeadLetter>>> {
+        let (engine, count) = (Arc::clone(&self.engine), ids.len());
+        read::run_blocking(move || engine.read_first_letters(&ids, max_bytes))
+            .map(move |letters| letters.unwrap_or_else(|| vec![None; count]))
+            .boxed()
+    }
+
     /// Returns the ids of an event's dead letters that were not replayed yet: none for an event of another journal.
     fn unsettled(&self, record: RecordId) -> Vec<LetterId> {
         if record.log != self.engine.log_id {

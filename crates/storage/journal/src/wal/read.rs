@@ -270,6 +270,23 @@ impl Engine {
             .dead_letter(id)
     }
 
+    pub(super) fn read_first_letters(
+        &self,
+        ids: &[LetterId],
+        max_bytes: usize,
+    ) -> Vec<Option<DeadLetter>> {
+        let (mut letters, mut bytes) = (Vec::new(), 0);
+        for &id in ids {
+            let letter = self.read_dead_letter(id);
+            bytes += letter.as_ref().map_or(0, |it| it.event.body.len());
+            letters.push(letter);
+            if bytes >= max_bytes {
+                break;
+            }
+        }
+        letters
+    }
+
     /// Reads the entry with one event's dead letters from disk, and adds their current replay marks from the index.
     /// `None`: the event has no dead letters, or the entry is damaged or can't be read.
     fn read_letters_of_event(&self, position: u64) -> Option<StoredDeadLetters> {
