@@ -42,6 +42,8 @@ pub(super) fn build(config: &Config, identity: Option<Identity>) -> Result<Trans
         .map_err(|error| format!("the cluster needs a certificate-authority in PEM: {error}"))?;
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
+    // Otherwise the first request of each connection waits 40 ms for the ACK of the end of its TLS handshake.
+    tcp.set_nodelay(true);
     match &config.proxy_url {
         None => pool(tcp, config, tls),
         Some(proxy) if matches!(proxy.scheme_str(), Some("socks5" | "socks5h")) => {
