@@ -23,7 +23,7 @@ use crate::{
     without_payloads,
 };
 use admin::{
-    history::{Delivery, Outcome, Progress},
+    history::{Delivery, EventListPosition, Outcome, Progress},
     queue_requests::QueueAction,
     sessions::Scope,
     undelivered::{ListAnswer, ListRequest, is_event_id},
@@ -55,6 +55,15 @@ struct Candidate {
 impl Candidate {
     fn ingestor_name(&self) -> &str {
         self.ingestor.split_once('/').unwrap_or_default().1
+    }
+
+    fn list_position(&self) -> EventListPosition {
+        let event = &self.kept.event;
+        EventListPosition::of(
+            to_timestamp(event.accepted_at),
+            self.ingestor_name(),
+            &event.event_id,
+        )
     }
 
     fn matches_id(&self, id: Option<&str>, with_replayed: bool) -> bool {
@@ -109,6 +118,11 @@ impl<'a> Undelivered<'a> {
         candidates.retain(|it| it.matches_id(request.id.as_deref(), is_for_erasure));
         let count = candidates.len();
         candidates.retain(|it| filter.is_in_list_range(it.ingestor_name(), &it.kept.event));
+        let floor = (selection.list_range.as_ref()).and_then(|it| it.from.as_ref());
+        // A caller that names a floor has enough already, and only looks for newer ones to replace them.
+        if let Some(newest) = request.newest.filter(|_| floor.is_some()) {
+            keep_newest(&mut candidates, newest);
+        }
         let has_passed_over = candidates.len() < count;
         if selection.outcome == Some(Outcome::Failed) {
             self.mark_arrived(&mut candidates).await;
@@ -198,6 +212,14 @@ impl<'a> Undelivered<'a> {
                 }
             }
         }
+    }
+}
+
+/// Leaves the candidates of the `count` events that come last in the list of events.
+fn keep_newest(candidates: &mut Vec<Candidate>, count: usize) {
+    let positions: BTreeSet<_> = candidates.iter().map(Candidate::list_position).collect();
+    if let Some(first_surplus) = positions.iter().nth_back(count) {
+        candidates.retain(|it| it.list_position() > *first_surplus);
     }
 }
 
