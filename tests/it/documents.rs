@@ -154,6 +154,46 @@ fn every_page_is_in_the_summary() {
     );
 }
 
+/// Returns the sentences of a decision that name another one, and say that one of the two amends or replaces the other.
+fn amendments(text: &str) -> Vec<&str> {
+    let decision = Regex::new(r"\b0\d{3}\b|\bADRs? \d").unwrap();
+    let verb = Regex::new(r"(?i)\b(amend|replace|supersede)(s|d|ed)?\b").unwrap();
+    prose(text)
+        .filter(|line| !line.starts_with('#'))
+        .flat_map(|line| line.split(". "))
+        .filter(|sentence| decision.is_match(sentence) && verb.is_match(sentence))
+        .collect()
+}
+
+#[test]
+fn an_amendment_is_told_from_a_citation() {
+    for (text, count) in [
+        ("This amends [0025](0025-destinations.md).", 1),
+        ("[0046](0046-store.md) replaces this for some gateways.", 1),
+        ("[0047](0047-a.md) and [0057](0057-b.md) amend this.", 1),
+        ("Amended by ADR 46. Superseded by ADR 0100.", 2),
+        ("A core was replaced. [ADR 0008](0008-a.md) says when.", 0),
+        ("# 0010: A gateway replaces another", 0),
+    ] {
+        assert_eq!(amendments(text).len(), count, "{text}");
+    }
+}
+
+#[test]
+fn no_decision_amends_another() {
+    let decisions = files("docs/dev/adr", "md");
+    assert!(decisions.len() > 50, "{decisions:?}");
+    for path in decisions {
+        let text = read(&path);
+        let found = amendments(&text);
+        assert!(
+            found.is_empty(),
+            "{}: edit the decision that has changed instead: {found:#?}",
+            path.display()
+        );
+    }
+}
+
 /// Command-line flags of other programs that the documentation mentions.
 const FOREIGN_FLAGS: [&str; 7] = [
     "--atomic",

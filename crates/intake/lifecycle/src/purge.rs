@@ -1,4 +1,4 @@
-//! Purges each journal of a gateway in time or on request, and slowly enough that senders don't notice (ADR 0060).
+//! Purges each journal of a gateway in time or on request, and slowly enough that senders don't notice (ADR 0061).
 
 mod progress;
 

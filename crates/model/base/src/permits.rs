@@ -1,4 +1,4 @@
-//! Defines what the ring's probes carry for the store, so that neither imports the other (ADR 0068).
+//! Defines what the ring's probes carry for the store, so that neither imports the other (docs/dev/store.md#permits).
 
 use std::{fmt, time::Instant};
 

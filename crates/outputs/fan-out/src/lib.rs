@@ -5,7 +5,7 @@
 //!        ▲ an event that some team lacks stays, with the names of those teams
 //! ```
 //!
-//! An event is judged once, for the *roster* of its Destination. Later turns serve only its names (ADR 0064).
+//! An event is judged once, for the *roster* of its Destination. Later turns serve only its names (ADR 0059).
 
 #![cfg_attr(test, allow(clippy::nursery, clippy::pedantic, clippy::restriction))]
 

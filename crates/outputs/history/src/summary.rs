@@ -1,4 +1,4 @@
-//! Defines summaries, which say what a search may skip in some closed files (ADR 0066). It does no I/O.
+//! Defines summaries, which say what a search may skip in some closed files (ADR 0036). It does no I/O.
 //!
 //! A summary can be deleted at any time. It names candidates, and never decides if an event matches.
 

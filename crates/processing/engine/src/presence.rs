@@ -1,4 +1,4 @@
-//! Ends and reopens findings by the evidence about them, and counts the open ones (ADRs 0078 and 0103).
+//! Ends and reopens findings by the evidence about them, and counts the open ones (ADR 0103).
 //!
 //! ```text
 //!  reports ──decide──▶ surveys ──┐

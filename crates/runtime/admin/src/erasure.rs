@@ -1,4 +1,4 @@
-//! The JSON of the routes `coverage`, `erase` and `purge` (ADRs 0061 and 0065). Each request can be repeated.
+//! The JSON of the routes `coverage`, `erase` and `purge` (ADR 0061). Each request can be repeated.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -1,7 +1,7 @@
 //! Has both sides' rules for permits, by which a journal is taken after 4 s without probes. It does no I/O.
 //!
 //! Only a watcher takes a head early, and the holder knows all watchers. Its 3 s begin before the watcher's 4 s, and a
-//! claim prevents their renewal. So leases never overlap (ADR 0068).
+//! claim prevents their renewal. So leases never overlap (docs/dev/store.md#permits).
 
 use std::{
     collections::BTreeMap,

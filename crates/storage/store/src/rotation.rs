@@ -1,4 +1,5 @@
-//! Encrypts the blocks of old keys again, a part before each checkpoint, so that those keys can be removed (ADR 0081).
+//! Encrypts the blocks of old keys again, a part before each checkpoint, so that those keys can be removed
+//! (docs/dev/store.md#rotation-of-keys).
 
 use std::{
     collections::BTreeMap,

@@ -1,4 +1,4 @@
-//! Defines the header `zen-owed`, by which a publisher's event names the teams that lack it (ADR 0064).
+//! Defines the header `zen-owed`, by which a publisher's event names the teams that lack it (ADR 0059).
 //!
 //! ```text
 //!  zen-owed: shop/github:9f2c41d07be3:c,search/github:51aa07c3e2d8:uf
@@ -17,7 +17,7 @@ use base::Event;
 
 pub const OWED_HEADER: &str = "zen-owed";
 
-/// Has the time of a resend that keeps the `webhook-id`, so that subscribers don't drop it as a repeat (ADR 0082).
+/// Has the time of a resend that keeps the `webhook-id`, so that subscribers don't drop it as a repeat (ADR 0059).
 pub const HANDOVER_HEADER: &str = "zen-handover";
 
 /// Stands in statuses where other Destinations have their receiver's host. No host has such a name.

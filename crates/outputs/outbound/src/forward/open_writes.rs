@@ -1,4 +1,4 @@
-//! Knows the events that are being written to one journal, so that later ordered ones wait for them (ADR 0080).
+//! Knows the events that are being written to one journal, so that later ordered ones wait for them (ADR 0043).
 //!
 //! If a write hangs, another journal acknowledges its event, and the sender goes on. The write may still succeed.
 

@@ -1,4 +1,4 @@
-//! Keeps the values of `informer.onChangeOf` for each object, and leaves out the updates that change none (ADR 0093).
+//! Keeps the values of `informer.onChangeOf` for each object, and leaves out the updates that change none (ADR 0022).
 //!
 //! The values are those at the source's committed position: a batch's count only once the journal has it.
 

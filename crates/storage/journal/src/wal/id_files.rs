@@ -1,7 +1,7 @@
 //! Moves the ids of finished events into append-only files beside the segments, so that no trimming copies them again.
 //!
 //! A file has the framing of a segment, and only `Key` entries. It goes when none is live. Retiring a file hastens
-//! that: its live ids move on to the newest one. Damage can only forget ids (ADR 0067).
+//! that: its live ids move on to the newest one. Damage can only forget ids (docs/dev/store.md#id-files).
 
 use std::{io, sync::Arc, time::Duration};
 

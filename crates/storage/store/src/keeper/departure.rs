@@ -1,4 +1,4 @@
-//! Deletes the caches of a gateway that stops, and notes in the store that its volume has no payload (ADR 0065).
+//! Deletes the caches of a gateway that stops, and notes in the store that its volume has no payload (ADR 0061).
 
 use std::{sync::Arc, time::Duration};
 

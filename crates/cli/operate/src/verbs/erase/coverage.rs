@@ -1,4 +1,4 @@
-//! Finds the places that may have the events, and that an erasure can't search (ADR 0065).
+//! Finds the places that may have the events, and that an erasure can't search (ADR 0061).
 
 use std::{
     collections::{BTreeMap, BTreeSet},

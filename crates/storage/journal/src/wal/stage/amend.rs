@@ -1,4 +1,4 @@
-//! Replaces waiting events by versions with other headers (ADR 0064).
+//! Replaces waiting events by versions with other headers (ADR 0059).
 //!
 //! An amendment is written like compaction's copy, which every release's recovery takes in place of the record with its
 //! position. Behind an outcome it would bring the event back, so the two exclude each other as two outcomes do. It is
