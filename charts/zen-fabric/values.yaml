@@ -162,8 +162,9 @@ gateway:
     # Secret whose entries become variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION. Empty:
     # workload identity, by serviceAccount.annotations.
     credentialsSecret: ""
-    # While the store is down, prefer accepts events on the volumes of two gateways, and require answers 503. drain
-    # always uses one volume, so that the store empties before you turn it off.
+    # While the store is down, prefer accepts events on the volumes of two gateways, or on one if they may not be
+    # repeated or have a reply, and require answers 503. drain always uses one volume, so that the store empties before
+    # you turn it off.
     mode: prefer
     # Least time between two writes of a journal to the store, from 1ms to 1s. A longer one costs less, and senders
     # wait longer.
