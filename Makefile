@@ -38,6 +38,7 @@ PROGRAMS_real := $(PROGRAMS_peers) octokit
 PROGRAMS_store := seaweedfs
 PROGRAMS_search = seaweedfs
 PROGRAMS_throughput := octokit
+PROGRAMS_uploads := seaweedfs octokit
 PROGRAMS_webhooks := seaweedfs octokit
 ROW_PROGRAMS = $(foreach row,$(if $(NAMES_ROWS),$(foreach name,$(ARGS),$(firstword $(subst -, ,$(name)))),kafka nats peers real store),$(PROGRAMS_$(row)))
 # The row `throughput` compares with release 0.2.0, in the profile that it was shipped with.

@@ -35,7 +35,8 @@ use rustix::{
 use tokio::task::JoinHandle;
 
 use connection::Connection;
-pub(crate) use requests::Requests;
+pub(crate) use payloads::github_examples;
+pub(crate) use requests::{Requests, varied_body};
 
 /// Schedule by which events are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

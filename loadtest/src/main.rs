@@ -63,6 +63,9 @@ struct Cli {
     /// Findings in the row open-findings, rounded down to reports of 50
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(50..=900_000))]
     open_findings: u64,
+    /// Waiting events in the row memory-budgets, which makes half as many dead letters and a hundredth as many Observations
+    #[arg(long, default_value_t = 1_000_000, value_parser = clap::value_parser!(u64).range(1_000..=4_000_000))]
+    memory_events: u64,
     /// Length of the phases of the rows real-day* and webhooks-*, in percent; short ones miss checkpoints
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     day_percent: u64,
@@ -91,6 +94,7 @@ impl Cli {
             store_mib: self.store_mib,
             search_events: self.search_events,
             open_findings: self.open_findings,
+            memory_events: self.memory_events,
             day_percent: self.day_percent,
             day_interval_ms: self.day_interval_ms,
         }

@@ -32,6 +32,12 @@ pub(crate) const TIMEOUT: Duration = Duration::from_mins(3);
 /// Interval between two reads of the event counters.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
+/// Lets gateways with the shipped roles read a namespace's Secrets.
+pub(crate) const SECRETS_ROLE_BINDING: &str = include_str!(concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../deploy/rbac/secrets.yaml"
+));
+
 /// Processes and clients that all benchmarks share.
 #[derive(Clone, Debug)]
 pub(crate) struct Bench {
@@ -53,6 +59,8 @@ pub(crate) struct Bench {
     pub(crate) search_events: u64,
     /// Number of findings among which an alert's end is timed.
     pub(crate) open_findings: u64,
+    /// Number of waiting events whose memory is measured.
+    pub(crate) memory_events: u64,
     /// Length of a real day's phases, in percent of the usual one.
     pub(crate) day_percent: u64,
     /// The gateways' `--store-interval` on a real day.
@@ -290,6 +298,17 @@ impl Rig {
         eventually("every event has an end", TIMEOUT, async || {
             let tallies = self.tallies().await?;
             Ok(tallies.values().all(|tally| tally.backlog == 0))
+        })
+        .await
+    }
+
+    /// Waits until nothing waits, not even for a Destination, and the gateway has exactly so many dead letters.
+    pub(crate) async fn until_ended(&self, letters: u64) -> Result<()> {
+        let what = format!("no event waits, and {letters} are dead letters");
+        eventually(&what, TIMEOUT, async || {
+            let status = self.admin.gateway_status().await;
+            let status = status.attempt("read the gateway's status")?;
+            Ok(status.waiting == 0 && status.letters == letters)
         })
         .await
     }

@@ -14,6 +14,7 @@ mod objects;
 mod open_findings;
 mod peers;
 mod sources;
+mod uploads;
 mod verification;
 mod visible;
 
@@ -47,6 +48,8 @@ pub(crate) enum Row {
     ProductionLarge,
     /// The same set-up after 600,000 events, beside Bento: lasting rate, CPU, and latency at fixed rates
     ProductionSustained,
+    /// Bytes that the same set-up uploads for an event, and the gateways' CPU, for small, large, shared and split events
+    Uploads,
     /// The highest rate without a growing backlog, against that of release 0.2.0
     Throughput,
     /// Forwarding by a plain gateway, by Argo Events and by Bento, each with NATS `JetStream`. Argo Events needs user namespaces
@@ -65,6 +68,8 @@ pub(crate) enum Row {
     Objects,
     /// Memory at rest and with many Ingestors, and how soon their endpoints are served
     Memory,
+    /// Memory for a connection, a large body, a waiting event, an id, a dead letter and an Observation; needs 2 GB of disk
+    MemoryBudgets,
     /// CPU time of one more Ingestor, in a small and in a large fleet
     Ingestors,
     /// Cost of the verification of an HMAC or of a token
@@ -134,6 +139,7 @@ impl Row {
             Self::ProductionSustained => {
                 Box::pin(peers::production::lasting::measure(bench, results)).await
             }
+            Self::Uploads => Box::pin(uploads::measure(bench, results)).await,
             Self::Throughput => Box::pin(peers::throughput::measure(bench, results)).await,
             Self::Peers => results.add(peers::burst::measure(bench).await?),
             Self::PeersSustained => peers::sustained::measure(bench, results).await,
@@ -143,6 +149,7 @@ impl Row {
             Self::Destinations => destinations::measure(bench, results).await,
             Self::Objects => results.add(objects::measure(bench).await?),
             Self::Memory => footprint::measure(bench, results).await,
+            Self::MemoryBudgets => Box::pin(footprint::budgets::measure(bench, results)).await,
             Self::Ingestors => results.add(ingestors::measure(bench).await?),
             Self::Verification => results.add(verification::measure(bench).await?),
             Self::Neighbours => neighbours::measure(bench, results).await,

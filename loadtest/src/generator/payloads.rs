@@ -39,7 +39,7 @@ const LETTERS: &[u8] = b"abcdefghijklmnopqrstuvwxyz";
 const HEX_DIGITS: &[u8] = b"0123456789abcdef";
 
 /// Returns the type and the body of each event. They are the same in every run.
-pub(super) fn generate() -> Vec<(&'static str, String)> {
+pub(crate) fn github_examples() -> Vec<(&'static str, String)> {
     let mut examples: HashMap<String, Vec<Value>> = HashMap::new();
     for payload in github_payloads() {
         let of_type = examples.entry(payload.event).or_default();

@@ -29,6 +29,11 @@ impl Requests {
         Self::github_with(path, |number| body(number, BYTES))
     }
 
+    /// Like [`Requests::github`], but a gateway finds no delivery id to remember.
+    pub(crate) fn github_without_ids(path: &str) -> Self {
+        Self::new(path, "X-Number", github_signature)
+    }
+
     /// Like [`Requests::github`], with bodies that list commits, and that compress no better than real ones.
     pub(crate) fn github_varied(path: &str, body_bytes: usize) -> Self {
         Self::github_with(path, |number| varied_body(number, body_bytes))
@@ -41,7 +46,7 @@ impl Requests {
 
     /// Prepares requests with GitHub's own example payloads, which `make data` provides.
     pub(crate) fn github_examples(path: &str) -> Self {
-        Self::github_events(path, payloads::generate())
+        Self::github_events(path, payloads::github_examples())
     }
 
     fn github_with(path: &str, body: impl Fn(usize) -> String) -> Self {
@@ -49,9 +54,7 @@ impl Requests {
     }
 
     fn github_events(path: &str, events: Vec<(&str, String)>) -> Self {
-        let sign = |body: &[u8]| sign::github(SECRET.as_bytes(), body);
-        let header = |body: &[u8]| format!("X-Hub-Signature-256: {}\r\n", sign(body));
-        Self::with_bodies(path, "X-GitHub-Delivery", events, header)
+        Self::with_bodies(path, "X-GitHub-Delivery", events, github_signature)
     }
 
     /// Prepares requests to a path. `id` names the header with the delivery id, and `sign` returns the header lines
@@ -106,6 +109,11 @@ impl Requests {
     }
 }
 
+fn github_signature(body: &[u8]) -> String {
+    let signature = sign::github(SECRET.as_bytes(), body);
+    format!("X-Hub-Signature-256: {signature}\r\n")
+}
+
 /// Returns the type and the body of [`BODIES`] push events.
 fn pushes(body: impl Fn(usize) -> String) -> Vec<(&'static str, String)> {
     (0..BODIES).map(|number| ("push", body(number))).collect()
@@ -134,7 +142,7 @@ fn filled_body(number: usize, bytes: usize, fill: impl FnOnce(usize) -> String) 
 }
 
 /// Returns the body of a GitHub push event with as many commits as fit, each with its own hashes, time and author.
-fn varied_body(number: usize, bytes: usize) -> String {
+pub(crate) fn varied_body(number: usize, bytes: usize) -> String {
     let mut random = Seeded::new(number as u64);
     let mut hash = |digits: usize| -> String {
         let digit = |_| char::from_digit(u32::try_from(random.below(16)).ok()?, 16);

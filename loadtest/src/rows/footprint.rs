@@ -1,6 +1,8 @@
 //! Measures the memory of `zen-fabric dev` at rest and with many Ingestors, and the time until all their endpoints are
 //! served.
 
+pub(super) mod budgets;
+
 use std::time::Duration;
 
 use futures::{StreamExt as _, TryStreamExt as _};

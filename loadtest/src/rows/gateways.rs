@@ -57,12 +57,13 @@ impl Rig {
 
     /// Sends so many events to a gateway at full speed. Fails unless all are acknowledged, and in the store if there
     /// is one.
-    async fn fill(&mut self, target: &Target, gateway: usize, events: u64) -> Result<()> {
-        let mut sender = self.sender(target, gateway)?;
-        while sender.ledger.sent() < events {
-            let window = Window::events(events - sender.ledger.sent());
-            require_no_errors(&sender.send(SendMode::Closed, window)?)?;
-        }
+    pub(super) async fn fill(
+        &mut self,
+        target: &Target,
+        gateway: usize,
+        events: u64,
+    ) -> Result<()> {
+        send_until(&mut self.sender(target, gateway)?, events)?;
         let store = self.forwarding.status(gateway).await?.store;
         match store.map_or(0, |it| it.local_waiting) {
             0 => Ok(()),
@@ -72,7 +73,7 @@ impl Rig {
         }
     }
 
-    fn requests(&self) -> u64 {
+    pub(super) fn requests(&self) -> u64 {
         self.forwarding.receiver.received.lock().requests
     }
 
@@ -80,6 +81,15 @@ impl Rig {
         let has_them = async || Ok(self.requests() >= requests);
         eventually("the receiver has the events", BACKLOG_TIMEOUT, has_them).await
     }
+}
+
+/// Sends at full speed until the sender has sent so many events in all. Fails unless all are acknowledged.
+pub(super) fn send_until(sender: &mut Sender, events: u64) -> Result<()> {
+    while sender.ledger.sent() < events {
+        let window = Window::events(events - sender.ledger.sent());
+        require_no_errors(&sender.send(SendMode::Closed, window)?)?;
+    }
+    Ok(())
 }
 
 pub(super) fn require_no_errors(outcome: &Outcome) -> Result<()> {

@@ -1,18 +1,19 @@
 //! Measures a webhook that 100 namespaces subscribe to, against one that has a single Destination.
 
+use chaos::bed::forwarding::unordered;
 use harness::{
     endpoints::create_secret,
     error::Result,
-    objects::{DESTINATIONS, INGESTORS, eventually, is_ready},
+    objects::{DESTINATIONS, INGESTORS, Objects, eventually, is_ready},
     receiver::{HEALTHY, Receiver},
     report::{Bar, Measured, Results, percentile},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{CONNECTIONS, Cost, EVENTS, TURNS, forwarder, until_it_has};
 use crate::{
     generator::{SendMode, Sender, Window},
-    rig::{Api, Bench, Rig, TIMEOUT, float},
+    rig::{Api, Bench, SECRETS_ROLE_BINDING, TIMEOUT, float},
 };
 
 const TEAMS: u64 = 100;
@@ -24,7 +25,8 @@ pub(in crate::rows) async fn measure(bench: &Bench, results: &mut Results) -> Re
     rig.load.create(DESTINATIONS, &destination).await?;
     let forwarding = forwarder("single", &["service"]);
     let mut to_single = rig.create_endpoint(&forwarding, CONNECTIONS).await?;
-    let mut to_shared = share(&rig, &receiver).await?;
+    let mut to_shared = rig.create_endpoint(&publisher(), CONNECTIONS).await?;
+    subscribe(&rig.load, &receiver, TEAMS, &unordered()).await?;
 
     let (mut single, mut shared, fleet) = (Cost::default(), Cost::default(), rig.pids());
     for _ in 0..TURNS {
@@ -53,21 +55,31 @@ pub(in crate::rows) async fn measure(bench: &Bench, results: &mut Results) -> Re
     results.add([rate, latency])
 }
 
-/// Creates a publisher, and waits until all its subscribers are ready.
-async fn share(rig: &Rig, receiver: &Receiver) -> Result<Sender> {
+/// Returns an Ingestor that shares its events once [`subscribe`] has run.
+pub(in crate::rows) fn publisher() -> Value {
+    forwarder("shared", &["teams"])
+}
+
+/// Gives the [`publisher`] so many subscribers with this `output`, each in a namespace with a Destination `service`.
+/// Waits until all are ready.
+pub(in crate::rows) async fn subscribe(
+    load: &Objects,
+    receiver: &Receiver,
+    teams: u64,
+    output: &Value,
+) -> Result<()> {
     let mut to_teams = receiver.destination("teams");
     to_teams["spec"] = json!({ "subscribers": { "namespaceSelector": {} } });
-    let to_teams = rig.load.create(DESTINATIONS, &to_teams).await?;
-    let publisher = forwarder("shared", &["teams"]);
-    let sender = rig.create_endpoint(&publisher, CONNECTIONS).await?;
+    let to_teams = load.create(DESTINATIONS, &to_teams).await?;
 
     let source = json!({ "namespace": to_teams["metadata"]["namespace"], "destination": "teams" });
-    let mut subscriber = forwarder("subscriber", &["service"]);
-    subscriber["spec"]["source"] = json!({ "subscription": source });
-    let teams = (0..TEAMS).map(|number| rig.load.in_namespace(&format!("team-{number}")));
+    let mut subscriber = forwarder("subscriber", &[]);
+    subscriber["spec"] = json!({ "source": { "subscription": source }, "output": output });
+    let teams = (0..teams).map(|number| load.in_namespace(&format!("team-{number}")));
     let teams: Vec<_> = teams.collect();
     for team in &teams {
         team.create_namespace().await?;
+        team.apply(SECRETS_ROLE_BINDING).await?;
         create_secret(team).await?;
         let destination = receiver.destination("service");
         team.create(DESTINATIONS, &destination).await?;
@@ -80,7 +92,7 @@ async fn share(rig: &Rig, receiver: &Receiver) -> Result<Sender> {
         })
         .await?;
     }
-    Ok(sender)
+    Ok(())
 }
 
 /// Sends as many events as make `deliveries` a second, with `copies` of each. Returns the senders' p99 in ms.

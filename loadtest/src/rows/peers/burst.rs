@@ -94,7 +94,7 @@ fn median(bursts: &[Burst], figure: fn(&Burst) -> f64) -> f64 {
     percentile(&bursts.iter().map(figure).collect(), 50)
 }
 
-pub(super) fn figures(row: &str, what: &str, result: String) -> Measured {
+pub(crate) fn figures(row: &str, what: &str, result: String) -> Measured {
     Measured {
         row: row.to_owned(),
         what: what.to_owned(),

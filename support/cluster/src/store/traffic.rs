@@ -16,6 +16,8 @@ pub struct Traffic {
     pub checkpoints: u64,
     /// Bytes in the bodies of PUTs.
     pub uploaded_bytes: u64,
+    /// The part of `uploaded_bytes` that is in commits.
+    pub commit_bytes: u64,
     /// By the journal's id: bytes of the commits behind its last checkpoint.
     pub bytes_since_checkpoint: BTreeMap<String, u64>,
 }
@@ -58,6 +60,7 @@ impl Traffic {
         let since_checkpoint = self.bytes_since_checkpoint.entry(journal.to_owned());
         if line.contains("/commit-") {
             self.commits += 1;
+            self.commit_bytes += bytes;
             *since_checkpoint.or_default() += bytes;
         } else if is_checkpoint {
             self.checkpoints += 1;

@@ -37,6 +37,7 @@ const QUIET: [(u32, u64, Bar); 3] = [
 ];
 
 /// Requests a second, and the milliseconds from each event's request to the service.
+#[derive(Default)]
 pub(super) struct Phase {
     puts: f64,
     gets: f64,

@@ -18,6 +18,7 @@ use harness::{
     error::{Attempt as _, Error, Result},
     ledger::count,
     process::memory_of,
+    program,
     receiver::Receiver,
     report::{Bar, Measured, Results, format_number, percentile},
 };
@@ -38,7 +39,7 @@ use crate::{
     rows::{
         gateways::require_no_errors,
         peers::{
-            burst::{SYNCED_REPLICAS, UNSYNCED_REPLICAS, figures},
+            burst::{SYNCED_REPLICAS, UNSYNCED_REPLICAS, figures, turns},
             on_jetstream,
         },
     },
@@ -63,14 +64,34 @@ const ARGO_ROUTES: usize = 89;
 
 const LIKE_BENTO: &str = ", without history and signing";
 
-/// The highest steady rate, at which CPU and p99 have [`Goals`].
+/// The rate of the last of the [`STEPS`], at which CPU and p99 have [`Goals`].
 const STEADY_RATE: u32 = 200;
 
-/// A system's figures that are compared with Bento's.
-struct Compared {
-    limit: Turn,
+/// Time at that rate in the fleet's later turns. Each journal has about one checkpoint in it.
+const STEADY_SECONDS: u64 = 50;
+
+/// The systems that take turns. Bento is in the middle, so each of its turns is next to both that it is compared with.
+const SYSTEMS: [(&str, Option<Work>); 3] = [
+    ("the fleet", Some(Work::Recommended)),
+    ("Bento", None),
+    ("the fleet with Bento's work", Some(Work::LikeBento)),
+];
+
+/// A system's turn at its limit.
+struct Limit {
+    turn: Turn,
+    refused: u64,
+    /// Events that have arrived twice since the system's start.
+    repeats: u64,
+    largest_mib: u64,
+}
+
+/// A system's figures, with one entry for each round.
+#[derive(Default)]
+struct Rounds {
+    limits: Vec<Limit>,
     /// CPU at [`STEADY_RATE`], with the store or broker.
-    steady_millicores: f64,
+    steady_millicores: Vec<f64>,
 }
 
 /// A steady rate, with its goals.
@@ -130,87 +151,147 @@ pub(crate) const LARGE: Day = Day {
 };
 
 impl Day {
-    /// Runs one system after the other, because a fleet and its API server would take CPU from a peer's turns.
+    /// Starts a system afresh for each turn, because an idle fleet and its API server would take CPU from the others.
     pub(crate) async fn measure(&self, bench: &Bench, results: &mut Results) -> Result<()> {
         provided::find("octokit").map_err(Error::new)?;
         let goals = Goals::of_this_machine()?;
-        let bento = Box::pin(self.measure_bento(bench, results)).await?;
         Box::pin(self.measure_argo_events(bench, results)).await?;
-        let ours = Box::pin(self.measure_fleet(bench, &goals, results)).await?;
+        let mut all = SYSTEMS.map(|_| Rounds::default());
+        for index in turns(SYSTEMS.len()) {
+            let rounds = &mut all[index];
+            let mut running = match SYSTEMS[index].1 {
+                Some(work) => Box::pin(self.lead_up_fleet(bench, work, rounds, results)).await?,
+                None => Box::pin(self.lead_up_bento(bench, rounds, results)).await?,
+            };
+            let (turn, refused) = hold_limit(&mut running, scaled(bench, LIMIT_SECONDS)).await?;
+            let (name, text) = (SYSTEMS[index].0, describe_limit(&turn, refused));
+            program::print(&format!("{}: a turn of {name} {text}", self.row))?;
+            rounds.limits.push(Limit {
+                turn,
+                refused,
+                repeats: running.repeats(),
+                largest_mib: largest_mib(&running),
+            });
+        }
+        let [ours, bento, like_bento] = &all;
+        results.add([self.median_limit("Bento at its limit", bento)])?;
+        results.add(self.compare("", ours, bento, goals.recommended))?;
+        let rounds = ours.steady_millicores.iter().zip(&bento.steady_millicores);
+        let ratios: Vec<_> = rounds.map(|(ours, bento)| ours / bento).collect();
         let what = format!("CPU at {STEADY_RATE}/s, divided by Bento's");
-        let steady_cpu = ours.steady_millicores / bento.steady_millicores;
-        results.add([self.cost(&what, "×", steady_cpu, &Bar::max(goals.max_steady_cpu))])?;
-        results.add(self.ratios("", &ours.limit, &bento.limit, goals.recommended))?;
-        let like_bento = Box::pin(self.measure_like_bento(bench, results)).await?;
-        results.add(self.ratios(LIKE_BENTO, &like_bento, &bento.limit, goals.like_bento))
+        results.add([self.ratio(&what, &ratios, &Bar::max(goals.max_steady_cpu))])?;
+        results.add(self.compare(LIKE_BENTO, like_bento, bento, goals.like_bento))
     }
 
-    /// Compares a turn with Bento's. `suffix` ends the results' names.
-    fn ratios(&self, suffix: &str, ours: &Turn, bento: &Turn, goal: AtLimit) -> [Measured; 2] {
-        let cpu = ours.cpu_micros / bento.cpu_micros;
-        let rate = ours.delivered_per_second / bento.delivered_per_second;
-        let of_cpu = format!("CPU of an event at the limit, divided by Bento's{suffix}");
-        let of_rate = format!("lasting limit, divided by Bento's{suffix}");
+    /// Describes the turn with the median rate, and lists all turns.
+    fn median_limit(&self, what: &str, rounds: &Rounds) -> Measured {
+        let rate = |it: &Limit| it.turn.delivered_per_second;
+        let describe = |it: &Limit| describe_limit(&it.turn, it.refused);
+        let mut sorted: Vec<_> = rounds.limits.iter().collect();
+        sorted.sort_by(|one, other| rate(one).total_cmp(&rate(other)));
+        let median = figures(self.row, what, describe(sorted[sorted.len() / 2]));
+        let numbered = (1..).zip(&rounds.limits);
+        numbered.fold(median, |median, (round, limit)| {
+            let (turn, mib) = (describe(limit), limit.largest_mib);
+            let uploads = limit.turn.uploaded_bytes;
+            let text = format!(
+                "{turn}; {uploads:.0} bytes uploaded for each; the largest process has {mib} MiB"
+            );
+            median.with(&format!("round {round}"), text)
+        })
+    }
+
+    /// Compares a fleet's turns at the limit with Bento's. `suffix` ends the results' names.
+    fn compare(&self, suffix: &str, ours: &Rounds, bento: &Rounds, goal: AtLimit) -> [Measured; 4] {
+        let ratio = |what: &str, figure: fn(&Turn) -> f64, goal: Bar| {
+            let rounds = ours.limits.iter().zip(&bento.limits);
+            let ratios = rounds.map(|(ours, bento)| figure(&ours.turn) / figure(&bento.turn));
+            let what = format!("{what}, divided by Bento's{suffix}");
+            self.ratio(&what, &ratios.collect::<Vec<_>>(), &goal)
+        };
+        let (max_cpu, min_rate) = (Bar::max(goal.max_cpu), Bar::min(goal.min_rate));
+        let faults = ours.limits.iter().map(|it| it.refused + it.repeats);
         [
-            self.cost(&of_cpu, "×", cpu, &Bar::max(goal.max_cpu)),
-            self.cost(&of_rate, "×", rate, &Bar::min(goal.min_rate)),
+            self.median_limit(&format!("Zen Fabric at its limit{suffix}"), ours),
+            self.faults(suffix, faults.sum()),
+            ratio("CPU of an event at the limit", |it| it.cpu_micros, max_cpu),
+            ratio("lasting limit", |it| it.delivered_per_second, min_rate),
         ]
     }
 
-    async fn start_fleet(&self, bench: &Bench, work: Work) -> Result<AgedFleet> {
+    /// Starts a fleet, and gives it the steady rates of its turn. Only the first turn has all [`STEPS`].
+    async fn lead_up_fleet(
+        &self,
+        bench: &Bench,
+        work: Work,
+        rounds: &mut Rounds,
+        results: &mut Results,
+    ) -> Result<Running> {
         let teams = Teams {
             ingestors: self.ingestors,
             work,
             secrets: Secrets::OfEachIngestor,
         };
-        Box::pin(AgedFleet::start(bench, teams)).await
+        let mut fleet = Box::pin(AgedFleet::start(bench, teams)).await?;
+        if work == Work::LikeBento {
+            return Ok(fleet.running);
+        }
+        let steady = if rounds.limits.is_empty() {
+            self.take_steps(bench, &mut fleet, results).await?
+        } else {
+            let seconds = scaled(bench, STEADY_SECONDS);
+            hold_rate(&mut fleet.running, STEADY_RATE, seconds).await?
+        };
+        rounds.steady_millicores.push(steady.millicores);
+        Ok(fleet.running)
     }
 
-    async fn measure_like_bento(&self, bench: &Bench, results: &mut Results) -> Result<Turn> {
-        let mut ours = self.start_fleet(bench, Work::LikeBento).await?.running;
-        let (limit, refused) = hold_limit(&mut ours, scaled(bench, LIMIT_SECONDS)).await?;
-        let what = format!("Zen Fabric at its limit{LIKE_BENTO}");
-        let faults = self.faults(LIKE_BENTO, refused + ours.repeats());
-        results.add([
-            figures(self.row, &what, describe_limit(&limit, refused)),
-            faults,
-        ])?;
-        Ok(limit)
-    }
-
-    async fn measure_bento(&self, bench: &Bench, results: &mut Results) -> Result<Compared> {
+    /// Does the same for Bento.
+    async fn lead_up_bento(
+        &self,
+        bench: &Bench,
+        rounds: &mut Rounds,
+        results: &mut Results,
+    ) -> Result<Running> {
         let receiver = Receiver::start_realistic()?;
         let bento = on_jetstream::bento(&bench.scratch, SYNCED_REPLICAS, receiver);
-        let bento = Box::pin(bento).await?;
-        self.measure_peer(bench, ("Bento", bento), 1, results).await
+        let mut bento = Box::pin(bento).await?;
+        warm_up_peer(&mut bento, 1).await?;
+        let steady = if rounds.limits.is_empty() {
+            self.take_peer_steps(bench, "Bento", &mut bento, results)
+                .await?
+        } else {
+            hold_rate(&mut bento, STEADY_RATE, scaled(bench, PEER_SECONDS)).await?
+        };
+        rounds.steady_millicores.push(steady.millicores);
+        Ok(bento)
     }
 
     /// Argo Events would sync each event by itself, so it runs with the faster default of NATS.
-    async fn measure_argo_events(&self, bench: &Bench, results: &mut Results) -> Result<Compared> {
+    async fn measure_argo_events(&self, bench: &Bench, results: &mut Results) -> Result<()> {
         let receiver = Receiver::start_realistic()?;
         let argo =
             on_jetstream::argo_events(&bench.scratch, UNSYNCED_REPLICAS, receiver, ARGO_ROUTES);
-        let argo = Box::pin(argo).await?;
-        self.measure_peer(bench, ("Argo Events", argo), ARGO_ROUTES, results)
-            .await
+        let mut argo = Box::pin(argo).await?;
+        warm_up_peer(&mut argo, ARGO_ROUTES).await?;
+        self.take_peer_steps(bench, "Argo Events", &mut argo, results)
+            .await?;
+        let (limit, refused) = hold_limit(&mut argo, scaled(bench, LIMIT_SECONDS)).await?;
+        let result = describe_limit(&limit, refused);
+        results.add([figures(self.row, "Argo Events at its limit", result)])
     }
 
-    async fn measure_peer(
+    /// Returns the phase at [`STEADY_RATE`].
+    async fn take_peer_steps(
         &self,
         bench: &Bench,
-        (name, mut peer): (&str, Running),
-        routes: usize,
+        name: &str,
+        peer: &mut Running,
         results: &mut Results,
-    ) -> Result<Compared> {
-        let paths: Vec<_> = (0..routes).map(on_jetstream::path_of).collect();
-        peer.sender.requests = Requests::github_examples(&paths[0]);
-        warm_up(&mut peer, &paths).await?;
-        let mut steady_millicores = f64::NAN;
+    ) -> Result<Phase> {
+        let mut phase = Phase::default();
         for step in &STEPS {
-            let phase = hold_rate(&mut peer, step.rate, scaled(bench, PEER_SECONDS)).await?;
-            if step.rate == STEADY_RATE {
-                steady_millicores = phase.millicores;
-            }
+            phase = hold_rate(peer, step.rate, scaled(bench, PEER_SECONDS)).await?;
             let mut result = format!("{:.0} millicores with NATS", phase.millicores);
             if step.rate > 0 {
                 let [p50, p95, p99] =
@@ -220,48 +301,24 @@ impl Day {
             let what = format!("{name} at {}/s", step.rate);
             results.add([figures(self.row, &what, result)])?;
         }
-        let (limit, refused) = hold_limit(&mut peer, scaled(bench, LIMIT_SECONDS)).await?;
-        let what = format!("{name} at its limit");
-        results.add([figures(self.row, &what, describe_limit(&limit, refused))])?;
-        Ok(Compared {
-            limit,
-            steady_millicores,
-        })
+        Ok(phase)
     }
 
-    async fn measure_fleet(
+    /// Returns the phase at [`STEADY_RATE`].
+    async fn take_steps(
         &self,
         bench: &Bench,
-        goals: &Goals,
+        fleet: &mut AgedFleet,
         results: &mut Results,
-    ) -> Result<Compared> {
-        let mut fleet = self.start_fleet(bench, Work::Recommended).await?;
-        let mut steady_millicores = f64::NAN;
+    ) -> Result<Phase> {
+        let mut phase = Phase::default();
         for step in &STEPS {
-            let phase = self.take_step(bench, &mut fleet, step, results).await?;
-            if step.rate == STEADY_RATE {
-                steady_millicores = phase.millicores;
-                let what = format!("p99 of the time to the service at {STEADY_RATE}/s");
-                let p99 = percentile(&phase.delays, 99);
-                results.add([self.cost(&what, "ms", p99, &Bar::max(goals.max_steady_p99))])?;
-            }
+            phase = self.take_step(bench, fleet, step, results).await?;
         }
-        let mut ours = fleet.running;
-        let (limit, refused) = hold_limit(&mut ours, scaled(bench, LIMIT_SECONDS)).await?;
-        results.add([
-            figures(
-                self.row,
-                "Zen Fabric at its limit",
-                describe_limit(&limit, refused),
-            )
-            .with("bytes uploaded for an event", limit.uploaded_bytes.round())
-            .with("MiB of the largest process", largest_mib(&ours)),
-            self.faults("", refused + ours.repeats()),
-        ])?;
-        Ok(Compared {
-            limit,
-            steady_millicores,
-        })
+        let what = format!("p99 of the time to the service at {STEADY_RATE}/s");
+        let goal = Bar::max(Goals::of_this_machine()?.max_steady_p99);
+        results.add([self.cost(&what, "ms", percentile(&phase.delays, 99), &goal)])?;
+        Ok(phase)
     }
 
     async fn take_step(
@@ -313,17 +370,30 @@ impl Day {
     }
 
     fn cost(&self, what: &str, unit: &str, value: f64, goal: &Bar) -> Measured {
-        let goal = if self.has_cost_goals {
+        Measured::from_value(self.row, what, unit, value, self.cost_goal(goal))
+    }
+
+    fn ratio(&self, what: &str, ratios: &[f64], goal: &Bar) -> Measured {
+        Measured::from_rounds(self.row, what, ratios, self.cost_goal(goal))
+    }
+
+    const fn cost_goal<'a>(&self, goal: &'a Bar) -> &'a Bar {
+        if self.has_cost_goals {
             goal
         } else {
             &Bar::NONE
-        };
-        Measured::from_value(self.row, what, unit, value, goal)
+        }
     }
 }
 
 fn scaled(bench: &Bench, seconds: u64) -> u64 {
     (seconds * bench.day_percent).div_ceil(100)
+}
+
+async fn warm_up_peer(peer: &mut Running, routes: usize) -> Result<()> {
+    let paths: Vec<_> = (0..routes).map(on_jetstream::path_of).collect();
+    peer.sender.requests = Requests::github_examples(&paths[0]);
+    warm_up(peer, &paths).await
 }
 
 /// Sends an event to each path, again and again until none is refused.

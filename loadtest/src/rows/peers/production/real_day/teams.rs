@@ -11,6 +11,8 @@ use harness::{
 };
 use serde_json::json;
 
+use crate::rig::SECRETS_ROLE_BINDING;
+
 const NAMESPACES: usize = 20;
 
 /// Webhooks that are created at once. More would only wait in the API server.
@@ -33,11 +35,6 @@ pub(super) enum Work {
 }
 
 const TEAM_SECRET: &str = "team-webhook";
-
-const SECRETS_ROLE_BINDING: &str = include_str!(concat!(
-    env!("CARGO_MANIFEST_DIR"),
-    "/../deploy/rbac/secrets.yaml"
-));
 
 /// Says who has a Secret. Each costs every gateway a watch, with a connection to the API server.
 #[derive(Clone, Copy)]
