@@ -127,7 +127,7 @@ fn forwarder_with_when(when: &str) -> Value {
 
 async fn measure_large_bodies(bench: &Bench, results: &mut Results) -> Result<()> {
     let unchanged = json!({});
-    let transforming = json!({ "http": { "body": "body.repository" } });
+    let transforming = json!({ "http": { "body": "body" } });
     let parsing = forwarder_with_when("!has(body.repository)");
     let keeping = forwarder(INGESTOR, json!({ "keepFor": "1h" }));
     let (mapping, forwarding) = (webhook(INGESTOR, None), forwarder(INGESTOR, unordered()));

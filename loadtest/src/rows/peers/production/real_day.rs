@@ -458,3 +458,43 @@ fn largest_mib(running: &Running) -> u64 {
     let sizes = running.pids.iter().map(|pid| memory_of(*pid).current);
     sizes.max().unwrap_or_default() >> 20
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn rounds(rates: [f64; 3]) -> Rounds {
+        let limit = |rate: f64| Limit {
+            turn: Turn {
+                delivered_per_second: rate,
+                cpu_micros: 1e6 / rate,
+                storage_cpu_micros: 0.0,
+                uploaded_bytes: 0.0,
+                repeats: 0,
+            },
+            refused: 1,
+            repeats: 0,
+            largest_mib: 0,
+        };
+        Rounds {
+            limits: rates.map(limit).into(),
+            ..Rounds::default()
+        }
+    }
+
+    #[test]
+    fn each_turn_is_divided_by_bentos_of_its_round() {
+        let ours = rounds([400.0, 100.0, 200.0]);
+        let bento = rounds([100.0, 200.0, 100.0]);
+        let goal = AtLimit {
+            max_cpu: 0.4,
+            min_rate: 2.0,
+        };
+        let [median, faults, cpu, rate] = USUAL.compare("", &ours, &bento, goal);
+        assert!(median.result.starts_with("delivers 200/s"));
+        assert_eq!(faults.result, "3");
+        assert_eq!(cpu.result, "0.50 × (0.25 to 2 in 3 rounds)");
+        assert_eq!(rate.result, "2 × (0.50 to 4 in 3 rounds)");
+        assert_eq!((cpu.met, rate.met), (Some(false), Some(true)));
+    }
+}
