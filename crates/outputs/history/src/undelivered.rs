@@ -118,12 +118,12 @@ impl<'a> Undelivered<'a> {
         candidates.retain(|it| it.matches_id(request.id.as_deref(), is_for_erasure));
         let count = candidates.len();
         candidates.retain(|it| filter.is_in_list_range(it.ingestor_name(), &it.kept.event));
+        let has_passed_over = candidates.len() < count;
         let floor = (selection.list_range.as_ref()).and_then(|it| it.from.as_ref());
         // A caller that names a floor has enough already, and only looks for newer ones to replace them.
         if let Some(newest) = request.newest.filter(|_| floor.is_some()) {
             keep_newest(&mut candidates, newest);
         }
-        let has_passed_over = candidates.len() < count;
         if selection.outcome == Some(Outcome::Failed) {
             self.mark_arrived(&mut candidates).await;
         } else if !is_for_erasure {

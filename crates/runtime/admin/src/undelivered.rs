@@ -27,7 +27,7 @@ pub struct ListRequest {
     pub cursor: Option<String>,
     pub payloads: bool,
     /// Asks for so many dead letters at a time, those of the newest events first. If the selection's `list_range`
-    /// has a beginning, a part of a batch is read at once, and all but so many of its newest events are passed over.
+    /// has a beginning, a part of a batch is read at once, and all but so many of its newest events are left out.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<usize>,
 }
