@@ -87,6 +87,15 @@ impl Selector {
         let rule = rules.find(|rule| rule.is_equal && rule.path == name)?;
         Some(&rule.value)
     }
+
+    /// Returns a label that each matching object has, with the values that it may have.
+    #[must_use]
+    pub(super) fn required_label(&self) -> Option<(&str, &[String])> {
+        self.labels.iter().find_map(|rule| match rule {
+            LabelRule::In(key, values) => Some((key.as_str(), values.as_slice())),
+            LabelRule::NotIn(..) | LabelRule::Exists(_) | LabelRule::Absent(_) => None,
+        })
+    }
 }
 
 impl FieldRule {

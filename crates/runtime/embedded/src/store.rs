@@ -11,6 +11,7 @@ mod admit;
 mod collection;
 mod delete;
 mod expiry;
+mod labels;
 mod list;
 mod persist;
 mod request;

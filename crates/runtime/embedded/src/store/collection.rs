@@ -3,16 +3,19 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     ops::Bound,
+    sync::Arc,
 };
 
 use bytes::Bytes;
 
-use super::Limits;
+use super::{Limits, labels::LabelIndex};
+use crate::selector::Selector;
 
 /// The objects of one resource by `namespace/name`, with the history of their changes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Collection {
-    objects: BTreeMap<Box<str>, StoredObject>,
+    objects: BTreeMap<Arc<str>, StoredObject>,
+    labels: LabelIndex,
     history: VecDeque<HistoryEntry>,
     /// An upper bound for the size of the `history`, in bytes. The state of an object after one change is also its
     /// state before the next; it is in memory only once, but counts twice.
@@ -83,6 +86,39 @@ impl Collection {
             .map(|(key, stored)| (&**key, stored))
     }
 
+    /// Returns those objects of [`Self::range`] that the selector may match.
+    pub(super) fn candidates<'s: 'p, 'p>(
+        &'s self,
+        selector: &Selector,
+        prefix: &'p str,
+        start: &str,
+    ) -> Box<dyn Iterator<Item = (&'s str, &'s StoredObject)> + 'p> {
+        let Some((label, values)) = selector.required_label() else {
+            return Box::new(self.range(prefix, start));
+        };
+        let keys = self.labels.keys(label, values, start.max(prefix));
+        let keys = keys.take_while(move |key| key.starts_with(prefix));
+        Box::new(keys.filter_map(move |key| Some((key, self.get(key)?))))
+    }
+
+    /// Writes an object, or with `None` removes it, without adding the change to the history for watches. Returns the
+    /// object as it was before.
+    pub(super) fn replace(
+        &mut self,
+        key: &str,
+        after: Option<StoredObject>,
+    ) -> Option<StoredObject> {
+        let known = self.objects.get_key_value(key);
+        let key = known.map_or_else(|| key.into(), |(key, _)| Arc::clone(key));
+        let before = known.map(|(_, it)| &*it.bytes);
+        self.labels
+            .update(&key, before, after.as_ref().map(|it| &*it.bytes));
+        match after {
+            Some(after) => self.objects.insert(key, after),
+            None => self.objects.remove(&key),
+        }
+    }
+
     /// Writes or removes an object, and adds the change to the history that watches read. Returns true if all watches
     /// of the resource must be woken. That happens each time half of the history is new, so that idle watches advance
     /// before their position drops out of the history.
@@ -94,11 +130,7 @@ impl Collection {
         is_removed: bool,
         limits: Limits,
     ) -> bool {
-        let before = if is_removed {
-            self.objects.remove(&key)
-        } else {
-            self.objects.insert(key.clone(), after.clone())
-        };
+        let before = self.replace(&key, (!is_removed).then(|| after.clone()));
         let entry = HistoryEntry {
             revision,
             key,
@@ -126,14 +158,6 @@ impl Collection {
             self.history_bytes = self.history_bytes.saturating_sub(entry.size());
             self.history_start = entry.revision;
         }
-    }
-
-    /// Writes or removes an object that was read from disk, without adding the change to the history for watches.
-    pub(super) fn restore(&mut self, key: Box<str>, stored: Option<StoredObject>) {
-        match stored {
-            Some(stored) => self.objects.insert(key, stored),
-            None => self.objects.remove(&key),
-        };
     }
 
     /// Deletes the history of changes. New watches can then begin only at `revision` or later.

@@ -78,7 +78,7 @@ impl Store {
             let named = first.filter(|(first_key, _)| *first_key == key);
             return Ok(take_page(kind, &selector, options.limit, cursor, named));
         }
-        let current = objects.range(&prefix, &cursor.start);
+        let current = objects.candidates(&selector, &prefix, &cursor.start);
         // Under load the history covers only a second, so later pages may have to show newer states. They keep the
         // list's version, from which a watch gets 410: no informer relies on such a list.
         if version >= self.revision || is_forgotten {

@@ -75,7 +75,7 @@ impl Store {
             .entry(change.shelf)
             .or_insert_with(|| Collection::new(self.opened_revision));
         let stored = change.object.map(|bytes| StoredObject { bytes, epoch });
-        objects.restore(change.key, stored);
+        objects.replace(&change.key, stored);
     }
 
     /// Ends the rebuilding of the store from disk. From now on the store remembers the latest changes for watches,

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::Patch;
+use crate::{Patch, selector::Selector};
 use base::Millis;
 
 pub(crate) fn at(entropy: u128) -> RequestContext {
@@ -149,6 +149,41 @@ fn a_watch_by_label_sees_objects_come_and_go() {
     assert_eq!(left["metadata"]["resourceVersion"], (from + 1).to_string());
 }
 
+/// Returns the keys of the objects that a list with this selector decodes.
+fn visited(store: &Store, labels: &str) -> Vec<String> {
+    let kind = store.kind(&maps(None)).unwrap();
+    let selector = Selector::parse(&kind, None, labels, "").unwrap();
+    let candidates = store.collections["configmaps"].candidates(&selector, "default/", "");
+    candidates.map(|(key, _)| key.to_owned()).collect()
+}
+
+#[test]
+fn a_list_by_label_visits_only_the_objects_that_have_it_in_its_namespace() {
+    let mut store = store(Limits::default());
+    for number in 0..500 {
+        create(&mut store, &format!("m{number}")).unwrap();
+    }
+    let elsewhere = Target {
+        namespace: Some("kube-system".to_owned()),
+        ..maps(None)
+    };
+    let object = json!({"metadata": {"name": "other", "labels": {"n": "m7"}}});
+    create_at(&mut store, elsewhere, object).unwrap();
+    assert_eq!(visited(&store, "n=m7"), ["default/m7"]);
+    assert_eq!(
+        visited(&store, "!absent,n in (m9,m7,m9,none)"),
+        ["default/m7", "default/m9"]
+    );
+
+    let relabel = json!({"metadata": {"labels": {"n": "new"}}});
+    patch(&mut store, "m7", relabel).unwrap();
+    delete_at(&mut store, maps(Some("m9"))).unwrap();
+    let object = json!({"metadata": {"name": "m9"}});
+    create_at(&mut store, maps(None), object).unwrap();
+    assert!(visited(&store, "n in (m7,m9)").is_empty());
+    assert_eq!(visited(&store, "n=new"), ["default/m7"]);
+}
+
 #[test]
 fn events_expire_after_an_hour() {
     let mut store = store(Limits::default());
@@ -201,7 +236,9 @@ fn act(store: &mut Store, step: &Step) {
     drop(match step {
         Step::Create(name) => create(store, &format!("m{name}")),
         Step::Patch(name, value) => {
-            let change = json!({"data": {"v": value.to_string()}});
+            let label = (*value > 0).then(|| format!("m{value}"));
+            let change =
+                json!({"metadata": {"labels": {"n": label}}, "data": {"v": value.to_string()}});
             patch(store, &format!("m{name}"), change)
         }
         Step::Delete(name) => delete_at(store, maps(Some(&format!("m{name}")))),
@@ -216,6 +253,25 @@ pub(crate) fn objects(store: &Store, as_of: AsOf) -> BTreeMap<String, Bytes> {
     };
     let items = page(store, &list).unwrap().items.into_iter();
     items.map(|item| (name(&item), item)).collect()
+}
+
+/// Returns the names of the ConfigMaps that a selector matches, which it reads in pages of two.
+fn selected(store: &Store, as_of: AsOf, labels: &str) -> Vec<String> {
+    let mut list = ListOptions {
+        as_of,
+        labels: labels.to_owned(),
+        limit: 2,
+        ..ListOptions::default()
+    };
+    let mut names = Vec::new();
+    loop {
+        let page = page(store, &list).unwrap();
+        names.extend(page.items.iter().map(name));
+        (list.as_of, list.token) = (AsOf::Newest, page.next);
+        if list.token.is_none() {
+            return names;
+        }
+    }
 }
 
 proptest! {
@@ -267,6 +323,23 @@ proptest! {
         }
     }
 
+    /// The index of labels hides no object and repeats none, on any page and at any `resourceVersion`.
+    #[test]
+    fn a_list_by_label_equals_the_filtered_whole_list(steps in steps()) {
+        let mut store = store(Limits::default());
+        let first = store.revision();
+        for step in &steps {
+            act(&mut store, step);
+        }
+        for as_of in (first..=store.revision()).map(AsOf::Exactly) {
+            for labels in ["n=m1", "n in (m3,m1,m2,m1)", "n!=m2,n in (m2,m3,m5)"] {
+                let mut all = objects(&store, as_of);
+                all.retain(|_, it| crate::selector::selects(&decode(it), labels, "").unwrap());
+                prop_assert_eq!(selected(&store, as_of, labels), Vec::from_iter(all.into_keys()));
+            }
+        }
+    }
+
     /// A store that is rebuilt from the changes of another one has the same objects.
     #[test]
     fn replayed_changes_rebuild_the_store(steps in steps()) {
@@ -285,6 +358,8 @@ proptest! {
             copy.finish_restore(&at(9), store.revision());
             prop_assert_eq!(objects(copy, AsOf::Newest), objects(&store, AsOf::Newest));
             prop_assert_eq!(copy.revision(), store.revision());
+            let by_label = |store: &Store| selected(store, AsOf::Newest, "n in (m1,m2)");
+            prop_assert_eq!(by_label(copy), by_label(&store));
         }
     }
 }
