@@ -19,7 +19,7 @@ use admin::{
     undelivered::senders_id,
     wire::parse_record_id,
 };
-use base::{Event, LogId, Millis, Position};
+use base::{LogId, Millis, Position};
 use decide::{
     forward::{Condition, webhook_id},
     text::clip,
@@ -171,9 +171,14 @@ impl Filter {
     }
 
     /// `ingestor` is a name without its namespace.
-    pub(crate) fn includes_place(&self, ingestor: &str, event: &Event) -> bool {
-        let place = || Place::of(to_timestamp(event.accepted_at), ingestor, &event.event_id);
+    pub(crate) fn includes_place(&self, ingestor: &str, accepted_at: Millis, id: &str) -> bool {
+        let place = || Place::of(to_timestamp(accepted_at), ingestor, id);
         self.places.as_ref().is_none_or(|it| it.contains(&place()))
+    }
+
+    /// Returns whether an event with this time and id lies within the selection's times and places.
+    pub(crate) fn spans(&self, accepted_at: Millis, id: &str) -> bool {
+        self.includes_time(accepted_at) && self.includes_place(&self.source, accepted_at, id)
     }
 
     /// Returns the text to look for, if it could be a `webhook-id`. A part of one would match by chance.
@@ -257,7 +262,7 @@ impl Filter {
             }
             crate::recent::mentions(event, request_id, text)
         };
-        if !self.includes_time(event.accepted_at) || !self.includes_place(&self.source, event) {
+        if !self.spans(event.accepted_at, &event.event_id) {
             return false;
         }
         progress.searched += u64::from(self.is_for_erasure);

@@ -5,6 +5,7 @@ mod erasure;
 mod identities;
 mod impossible_files;
 mod partial_rounds;
+mod passed_over;
 mod slow_reads;
 mod summaries;
 

@@ -108,7 +108,10 @@ impl<'a> Undelivered<'a> {
         let is_for_erasure = self.scope.is_for_erasure;
         candidates.retain(|it| it.matches_id(request.id.as_deref(), is_for_erasure));
         let count = candidates.len();
-        candidates.retain(|it| filter.includes_place(it.ingestor_name(), &it.kept.event));
+        candidates.retain(|it| {
+            let event = &it.kept.event;
+            filter.includes_place(it.ingestor_name(), event.accepted_at, &event.event_id)
+        });
         let has_passed_over = candidates.len() < count;
         if selection.outcome == Some(Outcome::Failed) {
             self.mark_arrived(&mut candidates).await;

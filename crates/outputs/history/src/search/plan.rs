@@ -4,7 +4,6 @@ use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 use super::Candidates;
 use crate::{
-    KeptEvent,
     attempts::{read_lines, webhook_id_in},
     filter::{Filter, overlap},
     store::{CompanionView, FileView, Folder, Reuse, StoredSummary},
@@ -12,7 +11,7 @@ use crate::{
 };
 use admin::search_terms::TypeFilter;
 use base::{Millis, Position, planted};
-use delivery::attempts::stored_event_id;
+use delivery::attempts::stored_id;
 
 /// A file that may have events of the search.
 pub(super) struct Planned<'a> {
@@ -280,13 +279,13 @@ impl<'a> Planner<'a> {
     pub(super) fn is_candidate(
         &self,
         Planned { hints, .. }: &Planned<'_>,
-        KeptEvent { event, .. }: &KeptEvent,
+        accepted_at: Millis,
+        id: &str,
     ) -> bool {
-        let has_event = |failed: &Hashes| {
-            failed.contains(self.folder.hasher.of_event_id(stored_event_id(event)))
-        };
+        let has_event =
+            |failed: &Hashes| failed.contains(self.folder.hasher.of_event_id(stored_id(id)));
         self.candidates
-            .is_none_or(|it| it.times.binary_search(&event.accepted_at).is_ok())
+            .is_none_or(|it| it.times.binary_search(&accepted_at).is_ok())
             || hints.is_unreadable
             || hints.failed.iter().any(has_event)
     }

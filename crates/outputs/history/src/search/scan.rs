@@ -253,6 +253,15 @@ impl Scan<'_> {
                 return ControlFlow::Break(());
             }
             self.passed = Some(entry.position.0);
+            // A search by time reads the files of the minutes around it, in which most events are not wanted.
+            if let Some((accepted_at, id)) = entry.time_and_id() {
+                self.found.progress.reached = Some(to_timestamp(accepted_at));
+                if !filter.spans(accepted_at, id)
+                    || !self.planner.is_candidate(planned, accepted_at, id)
+                {
+                    continue;
+                }
+            }
             let Some(copy) = entry.event() else {
                 if !entry.is_erased() && !std::mem::replace(&mut has_reported_damage, true) {
                     let fault = "has an entry that can't be decoded, and may have more";
@@ -260,8 +269,6 @@ impl Scan<'_> {
                 }
                 continue;
             };
-            let progress = &mut self.found.progress;
-            progress.reached = Some(to_timestamp(copy.accepted_at));
             let event = KeptEvent::from_copy(
                 RecordId {
                     log: filter.log,
@@ -269,9 +276,7 @@ impl Scan<'_> {
                 },
                 copy,
             );
-            if self.planner.is_candidate(planned, &event)
-                && filter.matches(&event, &resent, progress)
-            {
+            if filter.matches(&event, &resent, &mut self.found.progress) {
                 self.found_bytes += event.size();
                 self.found.events.push(event);
             }

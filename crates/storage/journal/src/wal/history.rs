@@ -35,6 +35,12 @@ impl Entry<'_> {
         self.payload == ERASED
     }
 
+    /// Returns its event's time of acceptance and id, without the copies and the decompression of [`Self::event`].
+    #[must_use]
+    pub fn time_and_id(&self) -> Option<(Millis, &str)> {
+        read_event_head(self.payload).map(|it| (it.accepted_at, it.event_id))
+    }
+
     #[must_use]
     pub fn event(&self) -> Option<Event> {
         read_event(self.payload)
@@ -70,13 +76,11 @@ impl Codec {
         let mut entries = self.decode(file);
         // No search finds the others, so they could keep a payload that nobody can choose.
         entries.retain(|it| it.is_erased() || it.event().is_some());
-        for Entry {
-            position, payload, ..
-        } in entries
-        {
-            let head = read_event_head(payload);
-            let is_chosen = head.is_some_and(|it| is_erased(it.accepted_at, it.event_id));
-            self.push(&mut out, position, if is_chosen { ERASED } else { payload });
+        for entry in entries {
+            let head = entry.time_and_id();
+            let is_chosen = head.is_some_and(|(accepted_at, id)| is_erased(accepted_at, id));
+            let payload = if is_chosen { ERASED } else { entry.payload };
+            self.push(&mut out, entry.position, payload);
         }
         out
     }
