@@ -13,7 +13,7 @@ use crate::{
     without_payloads,
 };
 use admin::{
-    history::{Delivery, Outcome, Place, Places, Progress, Selection},
+    history::{Delivery, EventListPosition, EventListRange, Outcome, Progress, Selection},
     search_terms::{TypeFilter, text_term},
     sessions::Scope,
     undelivered::senders_id,
@@ -35,7 +35,7 @@ pub(crate) struct Filter {
     namespace: String,
     source: String,
     pub(crate) times: Range<Millis>,
-    places: Option<Box<Places>>,
+    list_range: Option<Box<EventListRange>>,
     condition: Option<Condition>,
     /// In lower case.
     text: Option<String>,
@@ -136,7 +136,7 @@ impl Filter {
             namespace: namespace.to_owned(),
             source: name.to_owned(),
             times: since..selection.until.map_or(Millis(i64::MAX), millis),
-            places: selection.places.clone(),
+            list_range: selection.list_range.clone(),
             condition,
             text: selection.contains.as_deref().map(text_term),
             searches_payloads: true,
@@ -171,14 +171,16 @@ impl Filter {
     }
 
     /// `ingestor` is a name without its namespace.
-    pub(crate) fn includes_place(&self, ingestor: &str, accepted_at: Millis, id: &str) -> bool {
-        let place = || Place::of(to_timestamp(accepted_at), ingestor, id);
-        self.places.as_ref().is_none_or(|it| it.contains(&place()))
+    pub(crate) fn is_in_list_range(&self, ingestor: &str, accepted_at: Millis, id: &str) -> bool {
+        let position = || EventListPosition::of(to_timestamp(accepted_at), ingestor, id);
+        self.list_range
+            .as_ref()
+            .is_none_or(|it| it.contains(&position()))
     }
 
-    /// Returns whether an event with this time and id lies within the selection's times and places.
+    /// Returns whether an event with this time and id lies within the selection's times and its part of the list.
     pub(crate) fn spans(&self, accepted_at: Millis, id: &str) -> bool {
-        self.includes_time(accepted_at) && self.includes_place(&self.source, accepted_at, id)
+        self.includes_time(accepted_at) && self.is_in_list_range(&self.source, accepted_at, id)
     }
 
     /// Returns the text to look for, if it could be a `webhook-id`. A part of one would match by chance.

@@ -110,7 +110,7 @@ impl<'a> Undelivered<'a> {
         let count = candidates.len();
         candidates.retain(|it| {
             let event = &it.kept.event;
-            filter.includes_place(it.ingestor_name(), event.accepted_at, &event.event_id)
+            filter.is_in_list_range(it.ingestor_name(), event.accepted_at, &event.event_id)
         });
         let has_passed_over = candidates.len() < count;
         if selection.outcome == Some(Outcome::Failed) {

@@ -1,7 +1,7 @@
 //! Tests that a search decodes no event that its time and id rule out. Such events are broken here behind their ids,
 //! so a search that decodes one reports damage.
 
-use admin::history::{Place, Places};
+use admin::history::{EventListPosition, EventListRange};
 
 use super::*;
 use crate::search::Candidates;
@@ -78,15 +78,21 @@ fn a_search_by_time_decodes_only_the_events_of_that_time() {
 }
 
 #[test]
-fn a_search_by_place_decodes_only_the_events_between_its_places() {
-    let place = |id| Some(Place::of(timestamp(WANTED_AT).unwrap(), "hook", id));
-    let places = Places {
-        from: place("header/one"),
-        before: place("header/two"),
+fn a_search_for_a_part_of_the_list_decodes_only_the_events_in_it() {
+    let position = |id| {
+        Some(EventListPosition::of(
+            timestamp(WANTED_AT).unwrap(),
+            "hook",
+            id,
+        ))
+    };
+    let range = EventListRange {
+        from: position("header/one"),
+        before: position("header/two"),
     };
     let selection = Selection {
         ingestor: "shop/hook".to_owned(),
-        places: Some(Box::new(places)),
+        list_range: Some(Box::new(range)),
         ..Selection::default()
     };
     assert_eq!(search(selection, None), (vec![50], false));
