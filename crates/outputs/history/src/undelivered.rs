@@ -117,7 +117,10 @@ impl<'a> Undelivered<'a> {
         let is_for_erasure = self.scope.is_for_erasure;
         candidates.retain(|it| it.matches_id(request.id.as_deref(), is_for_erasure));
         let count = candidates.len();
-        candidates.retain(|it| filter.is_in_list_range(it.ingestor_name(), &it.kept.event));
+        candidates.retain(|it| {
+            let event = &it.kept.event;
+            filter.is_in_list_range(it.ingestor_name(), event.accepted_at, &event.event_id)
+        });
         let has_passed_over = candidates.len() < count;
         let floor = (selection.list_range.as_ref()).and_then(|it| it.from.as_ref());
         // A caller that names a floor has enough already, and only looks for newer ones to replace them.
