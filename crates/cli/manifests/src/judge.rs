@@ -30,6 +30,8 @@ pub(crate) enum SplitRequest {
     Parts(Parts),
     /// The text says why the request stays one event.
     Whole(&'static str),
+    /// The same, although it may have several entries.
+    Unsplit(&'static str),
 }
 
 /// Runs the gateway's checks that depend on the request alone, in the gateway's order, and returns one `Step` (name and
@@ -93,7 +95,10 @@ pub(crate) fn split(endpoint: &Endpoint, request: &Event) -> Result<Option<Split
         Split::NoList => SplitRequest::Whole(
             "the request stays one event, since it has no entries where split looks for them",
         ),
-        Split::NoJson => SplitRequest::Whole(
+        Split::Ambiguous => SplitRequest::Unsplit(
+            "the request stays one event, since split.at may mean several of its values",
+        ),
+        Split::NoJson => SplitRequest::Unsplit(
             "the request stays one event, since split needs strict JSON in UTF-8",
         ),
     }))
@@ -103,7 +108,7 @@ impl SplitRequest {
     fn describe(&self) -> String {
         let Parts { events, repeats } = match self {
             Self::Parts(parts) => parts,
-            Self::Whole(why) => return (*why).to_owned(),
+            Self::Whole(why) | Self::Unsplit(why) => return (*why).to_owned(),
         };
         match (events.len() + repeats.len(), events.len()) {
             (1, _) => "its entry becomes an event".to_owned(),

@@ -25,6 +25,7 @@ use api::{
     ingestor::{BODY_BYTES_OF_ALL_OUTPUTS, Webhook},
 };
 use base::{Event, PackedHeaders, new_event};
+use decide::forward::UNSPLIT_HEADER;
 use verify::{pointer::Pointer, sign::payload_digest};
 
 /// Maximum number of entries in one request.
@@ -69,8 +70,10 @@ pub struct Settings {
 #[derive(Debug)]
 pub enum Split<'a> {
     Batch(Batch<'a>),
-    /// It stays one event, since it has no list at `split.at`, an empty one, or several.
+    /// It stays one event, since it has no list at `split.at`, or an empty one.
     NoList,
+    /// It stays one event, since `split.at` may mean several values.
+    Ambiguous,
     /// It stays one event, since its body is no strict JSON in UTF-8.
     NoJson,
 }
@@ -93,6 +96,14 @@ pub struct Parts {
     pub events: Vec<Event>,
     /// The id of each entry that is left out, since it equals an earlier one.
     pub repeats: Vec<Arc<str>>,
+}
+
+impl Split<'_> {
+    /// Returns whether the request stays one event although it may have several entries.
+    #[must_use]
+    pub const fn may_hide_entries(&self) -> bool {
+        matches!(self, Self::Ambiguous | Self::NoJson)
+    }
 }
 
 impl Settings {
@@ -120,6 +131,7 @@ impl Settings {
     fn is_about_whole_request(&self, header: &str) -> bool {
         HEADERS_ABOUT_BODY.contains(&header)
             || ID_HEADERS.contains(&header)
+            || header == UNSPLIT_HEADER
             || self.own_id_headers.iter().any(|it| it == header)
     }
 }
@@ -134,11 +146,17 @@ pub fn split<'a>(endpoint: &'a Endpoint, request: &'a Event) -> Result<Option<Sp
         return Ok(None);
     };
     let body = &*request.body;
+    if body.is_empty() {
+        return Ok(Some(Split::NoList));
+    }
     let text = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
     let Ok(root) = serde_json::from_slice::<&RawValue>(text) else {
         return Ok(Some(Split::NoJson));
     };
     let list = (settings.at.as_ref()).map_or(Some(root), |at| at.value_in(root));
+    if list.is_none() && (settings.at.as_ref()).is_some_and(|at| at.is_ambiguous_in(root)) {
+        return Ok(Some(Split::Ambiguous));
+    }
     let entries = match list.map(RawValue::get).filter(|it| it.starts_with('[')) {
         Some(list) => entries_of(list)?,
         None => Vec::new(),

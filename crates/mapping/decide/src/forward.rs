@@ -9,6 +9,7 @@ mod shared;
 mod stored_policy;
 #[cfg(test)]
 mod tests;
+mod unsplit;
 
 use std::sync::Arc;
 
@@ -30,9 +31,10 @@ pub use self::{
     selection::{WITHHELD_HEADER, is_switched_off, is_withheld, release, when_advice},
     shared::{SharedEvent, SharingCondition, SharingFilter, TeamVariable},
     stored_policy::StoredPolicy,
+    unsplit::{UNSPLIT_HEADER, set_unsplit},
 };
 use super::{
-    body::{BodyError, json_source},
+    body::json_source,
     inputs::{inputs_with_query, request_inputs},
     pipeline::CompileError,
 };
@@ -258,7 +260,7 @@ fn copies_with(
                 format!("{field} of the Destination {name} failed, so {consequence}: {why}");
             copies.errors.push((queue.id.clone(), message));
         };
-        let selected = queue.when.select(|when| evaluate(when, &mut budget));
+        let selected = queue.when.select(event, |when| evaluate(when, &mut budget));
         match &selected {
             Ok(false) => continue,
             Ok(true) => {}
@@ -290,11 +292,12 @@ pub fn query_of_copy(copy: &Event) -> &str {
 }
 
 /// Returns the `used` variables of a copy: the headers with which it is forwarded, and the sender's query and body.
-pub fn inputs_of_copy(copy: &Event, used: Scope) -> Result<Inputs, BodyError> {
+pub fn inputs_of_copy(copy: &Event, used: Scope) -> Result<Inputs, String> {
+    unsplit::check_variables(used, copy)?;
     let query = query_of_copy(copy);
     let ingestor = header(copy, headers::INGESTOR_HEADER).and_then(|it| it.split_once('/'));
     let source = ingestor.map_or("", |(_namespace, name)| name);
-    inputs_with_query(copy, query, source, used)
+    inputs_with_query(copy, query, source, used).map_err(|it| it.to_string())
 }
 
 /// Returns the JSON text of which the variable `body` is made, if there is one.

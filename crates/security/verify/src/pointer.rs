@@ -58,6 +58,23 @@ impl Pointer {
         })
     }
 
+    /// Returns whether the path leads through an object with the member twice or in another case, or through a list
+    /// with several elements.
+    #[must_use]
+    pub fn is_ambiguous_in(&self, document: &RawValue) -> bool {
+        let mut parent = document.get();
+        for name in &self.0 {
+            let Some(mut found) = children(parent, &BTreeSet::from([name.as_str()])) else {
+                return could_have_child(parent, name);
+            };
+            let Some((_, child)) = found.pop() else {
+                return false;
+            };
+            parent = child.get();
+        }
+        false
+    }
+
     /// Sets the field, and creates the objects and lists on its path.
     pub(super) fn write(&self, document: &mut Value, text: &str) {
         let mut place = document;
@@ -139,6 +156,15 @@ fn children<'j, 'n>(
         b'[' => None,
         _ => Some(Vec::new()),
     }
+}
+
+/// Returns whether a value is what `name` asks for: an object, or a list that isn't empty.
+fn could_have_child(json: &str, name: &str) -> bool {
+    if name != ONLY_ELEMENT {
+        return json.starts_with('{');
+    }
+    let elements = json.strip_prefix('[');
+    elements.is_some_and(|it| !it.trim_start().starts_with(']'))
 }
 
 /// Collects the fields of an object that have one of these names.

@@ -252,3 +252,27 @@ async fn each_entry_becomes_an_observation() {
     types.sort();
     assert_eq!(types, ["bounced", "clicked", "opened", "opened"]);
 }
+
+#[tokio::test]
+async fn a_batch_that_cannot_be_split_is_withheld_from_a_receiver_of_some_entries() {
+    let (shop, service) = (Shop::start(1).await, Service::start(None));
+    shop.destination("mail", json!({ "url": service.url }))
+        .await;
+    let when = "body.events.exists(it, it.customer == 'ann')";
+    let output = json!({ "destinations": [{ "name": "mail", "when": when }] });
+    shop.batch_ingestor(json!({ "normalize": null, "output": output }))
+        .await;
+
+    shop.post_signed(&batch(1, &FIRST_BATCH).replace("]}", ",]}"))
+        .await;
+    shop.until_dead_letter("WhenFailed").await;
+    let message = shop.until_condition("Degraded=True ExpressionErrors").await;
+    assert_contains(&message, "several entries");
+    shop.zen("retry -n shop --failed --yes")
+        .await
+        .complains(1, "still fails");
+
+    shop.post_signed(&batch(2, &FIRST_BATCH)).await;
+    service.until_it_has(1).await;
+    assert_eq!(service.bodies(), parts(2, &FIRST_BATCH[..1]));
+}

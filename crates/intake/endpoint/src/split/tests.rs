@@ -84,14 +84,15 @@ fn a_part_is_the_senders_bytes_without_the_other_entries() {
 }
 
 #[test]
-fn a_body_without_one_certain_list_stays_whole() {
+fn a_body_without_entries_stays_whole() {
     for (at, body) in [
+        ("/events", ""),
         ("/events", "[1,2]"),
         ("/events", r#"{"other":[1,2]}"#),
         ("/events", r#"{"events":[ ]}"#),
         ("/events", r#"{"events":"[1,2]"}"#),
-        ("/events", r#"{"events":[1,2],"events":[3]}"#),
-        ("/0/events", r#"[{"events":[1,2]},{"events":[3]}]"#),
+        ("/0/events", "[ ]"),
+        ("/0/events", r#"{"ping":1}"#),
     ] {
         let (endpoint, request) = (endpoint(json!({ "at": at })), request(body));
         let found = split(&endpoint, &request);
@@ -100,11 +101,24 @@ fn a_body_without_one_certain_list_stays_whole() {
 }
 
 #[test]
+fn a_body_with_several_ways_to_a_list_stays_whole_and_may_hide_entries() {
+    for (at, body) in [
+        ("/events", r#"{"events":[1,2],"events":[3]}"#),
+        ("/events", r#"{"events":[1,2],"Events":[3]}"#),
+        ("/0/events", r#"[{"events":[1,2]},{"events":[3]}]"#),
+        ("/a/0/events", r#"{"a":[{"events":[1]},{"events":[3]}]}"#),
+    ] {
+        let (endpoint, request) = (endpoint(json!({ "at": at })), request(body));
+        let found = split(&endpoint, &request).unwrap().unwrap();
+        assert!(found.may_hide_entries(), "{body}");
+    }
+}
+
+#[test]
 fn a_body_that_is_no_strict_json_in_utf_8_stays_whole() {
     let endpoint = endpoint(json!({}));
     for body in [
-        &b""[..],
-        b"[1,2,]",
+        &b"[1,2,]"[..],
         b"[1,NaN]",
         b"[1,2]\0",
         b"[1,2] [3]",

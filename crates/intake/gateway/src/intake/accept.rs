@@ -83,13 +83,15 @@ impl Intake {
         verified.request_id = Some(pending.id);
         verified.reply_deadline = reply_deadline(route, pending.arrived_at);
         verified.wait_seconds = prefer::wait_seconds(&head.headers, self.limits.max_wait.as_secs());
+        let began_at = self.clock.instant();
+        let parts = self.admit_parts(route, &mut verified.event, payload.memory.as_ref())?;
         let submission = Submission {
             route,
             spec,
             verified: &verified,
-            began_at: self.clock.instant(),
+            began_at,
         };
-        if let Some(parts) = self.admit_parts(route, &verified.event, payload.memory.as_ref())? {
+        if let Some(parts) = parts {
             pending.is_counted = true;
             // This future is boxed, so that it doesn't enlarge that of every request.
             return Box::pin(self.accept_parts(submission, parts)).await;

@@ -24,6 +24,7 @@ use super::{
 };
 use crate::{answer::Answer, body::BodyMemory, metrics::SplitResult};
 use base::{Event, blocking::run_blocking_if, planted};
+use decide::forward::set_unsplit;
 use endpoint::{
     problem::Problem,
     replay::{self, Changed},
@@ -69,24 +70,28 @@ impl Batch {
 
 impl Intake {
     /// Cuts a request into its parts, and charges them to the rate limits, of which the request has one token already.
-    /// `None`: it stays one event.
+    /// `None`: it stays one event, which is marked if it may have several entries.
     pub(super) fn admit_parts(
         &self,
         route: &Route,
-        request: &Event,
+        request: &mut Event,
         body_memory: Option<&BodyMemory>,
     ) -> Result<Option<AdmittedParts>, Problem> {
         let is_large = route.endpoint.split.is_some() && request.body.len() > MANY_BYTES;
-        let found = run_blocking_if(is_large, || split(&route.endpoint, request))?;
+        let whole = &*request;
+        let found = run_blocking_if(is_large, || split(&route.endpoint, whole))?;
         let Some(found) = found else {
+            set_unsplit(request, false);
             return Ok(None);
         };
         self.metrics.count_split(match found {
             Split::Batch(_) => SplitResult::Split,
-            Split::NoList => SplitResult::NoList,
+            Split::NoList | Split::Ambiguous => SplitResult::NoList,
             Split::NoJson => SplitResult::NoJson,
         });
+        let may_hide_entries = found.may_hide_entries();
         let Split::Batch(batch) = found else {
+            set_unsplit(request, may_hide_entries);
             return Ok(None);
         };
         let (entries, bytes) = (batch.entry_count(), batch.stored_bytes());

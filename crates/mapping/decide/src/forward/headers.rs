@@ -5,6 +5,7 @@ use base::{Event, HeaderPacker, Millis, PackedHeaders};
 use jiff::Timestamp;
 use uuid::Uuid;
 
+use super::unsplit::{UNSPLIT_HEADER, is_unsplit};
 use crate::{names, normalize::timestamp, text::clipped};
 
 /// Header with the id by which receivers drop repeats.
@@ -254,6 +255,9 @@ pub(super) fn of_copy(event: &Event, queue: &QueueSpec, key: Option<&str>) -> Pa
     }
     if let Some(key) = key {
         headers.push(KEY_HEADER, key);
+    }
+    if is_unsplit(event) {
+        headers.push(UNSPLIT_HEADER, "true");
     }
     if let Some(traceparent) = &event.traceparent {
         headers.push("traceparent", traceparent);

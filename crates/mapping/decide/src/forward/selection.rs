@@ -11,7 +11,7 @@ use cel::{Budget, Program, Scope, Value, Variable};
 
 use super::{
     CompiledQueue, OPERATIONS_PER_EVENT, header, headers::INGESTOR_HEADER, inputs_of_copy,
-    is_removed, to_bool,
+    is_removed, to_bool, unsplit,
 };
 
 /// Marks a withheld copy. It outlasts the dead letter's reason, which `cancel` replaces.
@@ -46,6 +46,7 @@ impl Selector {
     /// Returns whether an event is sent, or else the dead letter as which it is withheld.
     pub(super) fn select(
         &self,
+        event: &Event,
         evaluate: impl FnOnce(&Program) -> Result<Value, String>,
     ) -> Result<bool, Letter> {
         let letter = |reason: &str, message| Letter {
@@ -60,6 +61,7 @@ impl Selector {
             }
             Self::When(program) | Self::InDoubt(program) => program,
         };
+        unsplit::check_when(program, event).map_err(|why| letter(WHEN_FAILED, why))?;
         match evaluate(program).and_then(to_bool) {
             Ok(false) if matches!(self, Self::InDoubt(_)) => {
                 let why = "it is false, but the Destination couldn't be read, and has no use for it if it has subscribers";
@@ -157,11 +159,11 @@ impl CompiledQueue {
             ));
         }
         let evaluate = |when: &Program| {
-            let inputs = inputs_of_copy(copy, when.uses()).map_err(|it| it.to_string())?;
+            let inputs = inputs_of_copy(copy, when.uses())?;
             let value = when.evaluate(&inputs, &mut Budget::new(OPERATIONS_PER_EVENT));
             value.map_err(|fault| fault.to_string())
         };
-        let selected = self.when.select(evaluate);
+        let selected = self.when.select(copy, evaluate);
         selected.map_err(|letter| format!("`when` of {name} still fails: {}", letter.message))
     }
 }

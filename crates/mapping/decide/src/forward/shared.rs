@@ -10,6 +10,7 @@ use super::{
     },
     owed::HANDOVER_HEADER,
     query_of_copy, refuse_upper_case, to_bool,
+    unsplit::{self, UNSPLIT_HEADER},
 };
 use crate::{
     inputs::{inputs_with_body, parse_body},
@@ -57,9 +58,10 @@ impl SharingCondition {
     pub fn for_event(&self, event: &SharedEvent<'_>) -> SharingFilter<'_> {
         let publisher = header(event.copy, INGESTOR_HEADER).and_then(|it| it.split_once('/'));
         let source = publisher.map_or("", |(_namespace, name)| name);
+        let checked = unsplit::check_when(&self.0, &event.request);
         SharingFilter {
             program: &self.0,
-            inputs: event.inputs(&event.request, source, self.0.uses()),
+            inputs: checked.and_then(|()| event.inputs(&event.request, source, self.0.uses())),
         }
     }
 }
@@ -109,6 +111,7 @@ impl<'a> SharedEvent<'a> {
         let mut headers: Vec<_> = forwarded.collect();
         let method = header(copy, METHOD_HEADER).filter(|it| *it != "POST");
         headers.extend(method.map(|it| (METHOD_HEADER, it)));
+        headers.extend(header(copy, UNSPLIT_HEADER).map(|it| (UNSPLIT_HEADER, it)));
         // The fan-out is no hop, since it can't be part of a loop.
         let earlier_hops = hops(copy).saturating_sub(1);
         let earlier_hops = (earlier_hops > 0).then(|| earlier_hops.to_string());

@@ -217,3 +217,61 @@ fn a_shared_event_gets_the_operations_of_a_webhook_and_its_message_names_them() 
     let why = passes(100_000).unwrap_err();
     assert!(why.contains("more than 100000 operations"), "{why}");
 }
+
+/// Returns a batch that `split` has left whole, with the type of its first entry.
+fn unsplit_batch() -> Event {
+    let headers = [("zen-event-type", "a"), ("x-account", "7")];
+    let mut batch = event("header/1", r#"[{"to":"a"},{"to":"b"},]"#, &headers);
+    set_unsplit(&mut batch, true);
+    batch
+}
+
+#[test]
+fn no_when_decides_for_a_whole_batch_by_its_entries() {
+    for (when, sent, withheld) in [
+        (None, 1, 0),
+        (Some("headers['x-account'] == '7'"), 1, 0),
+        (Some("false"), 0, 0),
+        (Some("body.exists(it, it.to == 'a')"), 0, 1),
+        (Some("body[0].to == 'b'"), 0, 1),
+        (Some("headers['zen-event-type'] == 'b'"), 0, 1),
+        (Some("headers.exists(it, headers[it] == 'a')"), 0, 1),
+    ] {
+        let queues = [queue_of("uid", "partner", when, None)];
+        let made = copies(&queues, &unsplit_batch());
+        let counts = (made.events.len(), made.withheld.len());
+        assert_eq!(counts, (sent, withheld), "{when:?}");
+        for (copy, letter) in &made.withheld {
+            assert!(letter.message.contains("`split`"), "{when:?}");
+            assert!(queues[0].reconsider(copy).is_err(), "{when:?}");
+        }
+    }
+}
+
+#[test]
+fn neither_subscribers_nor_templates_read_a_whole_batch() {
+    let copy = copy_of(&unsplit_batch());
+    let record = base::RecordId {
+        log: base::LogId(1),
+        position: base::Position(1),
+    };
+    let shared = SharedEvent::new(&copy, record);
+    let when = SharingCondition::new("body.exists(it, it.to == subscriber.namespace)").unwrap();
+    let team = TeamVariable::new("a", &[].into());
+    let why = when.for_event(&shared).passes(&team).unwrap_err();
+    assert!(why.contains("`split`"), "{why}");
+
+    let queues = [queue_of("team", "own", Some("body[0].to == 'a'"), None)];
+    assert_eq!(shared.copies(&queues, shared.request()).withheld.len(), 1);
+
+    assert!(inputs_of_copy(&copy, Scope::REQUEST).is_err());
+    assert!(inputs_of_copy(&copy, Scope::default()).is_ok());
+}
+
+#[test]
+fn a_sender_cannot_mark_its_request_as_a_whole_batch() {
+    let mut request = event("header/1", "[1]", &[(UNSPLIT_HEADER, "true")]);
+    set_unsplit(&mut request, false);
+    let queues = [queue_of("uid", "partner", Some("body[0] == 1"), None)];
+    assert_eq!(copies(&queues, &request).events.len(), 1);
+}

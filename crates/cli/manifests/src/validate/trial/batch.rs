@@ -5,6 +5,7 @@ use std::{collections::HashSet, sync::Arc};
 use crate::judge::{self, SplitRequest};
 use api::Ingestor;
 use base::Event;
+use decide::forward::set_unsplit;
 use endpoint::routes::Endpoint;
 
 pub(super) struct Splitter {
@@ -30,7 +31,7 @@ impl Splitter {
     }
 
     /// Returns the events of a request, or why its batch is refused.
-    pub(super) fn split(&mut self, request: Event) -> Result<NewEvents, String> {
+    pub(super) fn split(&mut self, mut request: Event) -> Result<NewEvents, String> {
         let split = self.endpoint.as_ref().map(|it| judge::split(it, &request));
         let split = split
             .transpose()
@@ -38,6 +39,10 @@ impl Splitter {
         let parts = match split.flatten() {
             None => return Ok(NewEvents::whole(None, request)),
             Some(SplitRequest::Whole(why)) => {
+                return Ok(NewEvents::whole(Some(why.to_owned()), request));
+            }
+            Some(SplitRequest::Unsplit(why)) => {
+                set_unsplit(&mut request, true);
                 return Ok(NewEvents::whole(Some(why.to_owned()), request));
             }
             Some(SplitRequest::Parts(parts)) => parts,
