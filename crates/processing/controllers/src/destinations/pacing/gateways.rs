@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Context, KnownJournal};
-use base::LogId;
+use crate::{Context, JournalLink, JournalRole, KnownJournal};
+use base::{LogId, planted};
 use remote::contacts::Hearsay;
 
 #[derive(Debug, Default)]
@@ -27,5 +27,21 @@ impl Gateways {
             hearsay: context.ownership.hearsay(),
             journals: context.ownership.known_journals(),
         }
+    }
+
+    /// Returns whether a journal that has left took events into the store until it recently fell silent, and has no
+    /// successor. If it is new, no gateway may name it yet.
+    pub(super) fn has_just_fallen_silent(&self, journal: &KnownJournal) -> bool {
+        let accepting = JournalRole::Stored {
+            is_accepting: true,
+            is_withdrawn: false,
+        };
+        let is_successor = |other: &KnownJournal| {
+            other.link != JournalLink::Left && other.role.is_stored() && other.name == journal.name
+        };
+        journal.role == accepting
+            && self.recent.contains_key(&journal.log)
+            && !self.journals.iter().any(is_successor)
+            && !planted!(JustSilencedJournalIsIgnored)
     }
 }

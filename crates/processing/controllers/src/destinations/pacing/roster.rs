@@ -223,6 +223,7 @@ impl Roster {
             let presence = match journal.link {
                 JournalLink::InProcess | JournalLink::Reachable => Presence::Served,
                 JournalLink::Unreachable => Presence::Named,
+                JournalLink::Left if gateways.has_just_fallen_silent(journal) => Presence::Named,
                 JournalLink::Left if self.entries.contains_key(&key) => Presence::Absent,
                 JournalLink::Left => continue,
             };

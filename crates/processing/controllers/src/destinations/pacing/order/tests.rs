@@ -453,6 +453,61 @@ fn a_stored_journal_that_took_events_is_awaited_before_its_first_marks() {
     }
 }
 
+/// Returns a core that gets the Destination just after a stored journal has left, which no gateway names.
+fn owner_after_unnamed_journal(role: JournalRole) -> Owner {
+    let mut owner = Owner::new();
+    owner.gateways.hearsay.has_all_stored = true;
+    owner.gateways.recent.insert(LOST, "gw-1".to_owned());
+    owner.set(LOST, "gw-1", role, JournalLink::Left);
+    owner
+}
+
+#[test]
+fn a_new_owner_awaits_a_stored_journal_that_has_just_fallen_silent() {
+    let mut owner = owner_after_unnamed_journal(ACCEPTING);
+    assert!(!owner.flows_after(1));
+    owner.gateways.recent.clear();
+    assert!(!owner.flows_after(DAY));
+    assert_eq!(owner.named(), ["gw-1"]);
+
+    owner.set(LOST, "gw-1", RELEASED, JournalLink::Reachable);
+    owner.pass(0);
+    owner.report(LOST, marks(owner.now().wall, &[]));
+    assert!(owner.flows_after(0));
+}
+
+#[test]
+fn finds_the_mistake_of_ignoring_a_journal_that_has_just_fallen_silent() {
+    assert!(plant(&[&Mistake::JustSilencedJournalIsIgnored], || {
+        owner_after_unnamed_journal(ACCEPTING).flows_after(1)
+    }));
+}
+
+#[test]
+fn a_new_owner_awaits_no_stored_journal_that_is_released_replaced_or_long_gone() {
+    assert!(owner_after_unnamed_journal(RELEASED).flows_after(1));
+
+    let mut replaced = owner_after_unnamed_journal(ACCEPTING);
+    replaced.set(OWN, "gw-1", ACCEPTING, JournalLink::Reachable);
+    assert!(replaced.flows_after(1));
+
+    let mut late = owner_after_unnamed_journal(ACCEPTING);
+    late.gateways.recent.clear();
+    assert!(late.flows_after(1));
+}
+
+#[test]
+fn a_journal_that_has_just_fallen_silent_is_given_up_only_once() {
+    let mut owner = owner_after_unnamed_journal(ACCEPTING);
+    owner.entry().wait_for_gateway = Some("1m".to_owned());
+    assert!(!owner.flows_after(1) && !owner.flows_after(61));
+    assert_eq!(owner.report_releases().len(), 1);
+    assert!(owner.flows_after(1) && owner.flows_after(1));
+    owner.gateways.recent.clear();
+    assert!(owner.flows_after(DAY) && owner.flows_after(1));
+    assert!(owner.report_releases().is_empty());
+}
+
 #[test]
 fn a_recreated_ingestor_waits_for_the_journal_that_was_away() {
     let mut owner = Owner::after_crash();
