@@ -26,11 +26,14 @@ use base::{HISTORY_QUEUE, IngestorUid, planted, wait::sleep_until};
 use journal::{Tally, forward::MAX_DEFERRAL};
 use ops::metrics::Registrar;
 
-/// Pause between two rounds. Each costs a sync for every Ingestor with new events.
-const PAUSE: Duration = Duration::from_secs(1);
+/// Limits of the pause between two rounds. Each round costs a sync for every Ingestor with new events.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+const MIN_PAUSE: Duration = Duration::from_millis(100);
 
-/// Pause after a round with [`BUSY_BYTES`] or more, so that events are still in the journal's cache when they are read.
-const BUSY_PAUSE: Duration = Duration::from_millis(100);
+/// Bytes that a round should find. With their other copies, they are still in the journal's cache when they are read.
+const ROUND_BYTES: u32 = 2 << 20;
+
+/// Bytes from which a round shows a burst of events, which summaries must not slow down.
 const BUSY_BYTES: u64 = 256 * 1_024;
 
 /// Longest time for which a search waits until the events that were accepted before it are in the files.
@@ -88,11 +91,21 @@ impl Metrics {
     }
 }
 
+/// Returns the time in which [`ROUND_BYTES`] arrive, if `bytes` have arrived in the time `since_last_round`.
+fn pause_after(bytes: u64, since_last_round: Duration) -> Duration {
+    let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+    let pause = since_last_round
+        .saturating_mul(ROUND_BYTES)
+        .checked_div(bytes);
+    pause.unwrap_or(MAX_PAUSE).clamp(MIN_PAUSE, MAX_PAUSE)
+}
+
 impl History {
     pub(crate) async fn record(self: Arc<Self>, member: Member) -> ! {
         let (clock, mut transfers) = (&*self.gateway.clock, Transfers::default());
         let mut activity = Activity::default();
         let mut round_at = clock.instant();
+        let mut last_round_at = round_at;
         // The Ingestors that a search's round has passed over, because their last transfer was still running.
         let mut passed_over = HashSet::new();
         loop {
@@ -118,16 +131,17 @@ impl History {
             }
             let progress = &self.recorder.progress;
             progress.send_modify(|it| it.begun_rounds += 1);
-            let is_busy = self
+            let bytes = self
                 .round(&mut transfers, &mut activity, MAX_DEFERRAL)
-                .await
-                >= BUSY_BYTES;
+                .await;
             self.report(&member).await;
             progress.send_modify(|it| {
                 it.ended_rounds += 1;
-                it.was_last_round_busy = is_busy;
+                it.was_last_round_busy = bytes >= BUSY_BYTES;
             });
-            round_at = clock.instant() + if is_busy { BUSY_PAUSE } else { PAUSE };
+            let now = clock.instant();
+            round_at = now + pause_after(bytes, now.saturating_duration_since(last_round_at));
+            last_round_at = now;
         }
     }
 
@@ -315,5 +329,18 @@ impl History {
             publishers_namespace: self.gateway.ingestors.publishers_namespace(uid),
             bypassed_at: bypassed_at.max(self.attempts.gap_end(uid)),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rounds_come_as_often_as_the_rate_needs() {
+        let pause = |bytes, millis| pause_after(bytes, Duration::from_millis(millis)).as_millis();
+        assert_eq!([pause(0, 0), pause(300 << 10, 1_000)], [1_000; 2]);
+        assert_eq!([pause(4 << 20, 1_000), pause(2 << 20, 500)], [500; 2]);
+        assert_eq!([pause(64 << 20, 1_000), pause(u64::MAX, 100)], [100; 2]);
     }
 }
