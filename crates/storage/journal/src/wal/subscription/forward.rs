@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 
 use self::spare_room::SpareRoom;
@@ -23,7 +24,7 @@ use crate::{
     forward::{Discarded, ForwardQueues, LetterCounts, OwnerFilter, QueuedCopy},
     wal::{
         engine::{Engine, lock},
-        entry::{StoredEvent, single_item_counts},
+        entry::{RawEvent, StoredEvent, single_item_counts},
         fan_out::WalFanOut,
         index::{letter_notes::DiscardLimit, queue::QueuedEvent},
         read::{EntrySource, ReadResult, read_copies, run_blocking},
@@ -70,18 +71,19 @@ fn outcome(position: Position, end: OutcomeKind, letters: Vec<Letter>) -> EventO
 }
 
 impl WalForwardQueues {
-    async fn read_events(
+    async fn read_events<T>(
         &self,
         queue: &QueueId,
         positions: &[Position],
-    ) -> Result<Vec<Option<StoredEvent>>, SubscriptionError> {
+        decode: impl Fn(Bytes) -> Option<T> + Send,
+    ) -> Result<Vec<Option<T>>, SubscriptionError> {
         let engine = &self.subscription.engine;
         let (queue_id, sources) = {
             let state = engine.state();
             WalSubscription::ensure_open(&state)?;
             // An erasure also reads the events that wait for a core.
             let Some(queue_id) = state.index.ingestor_id(queue) else {
-                return Ok(vec![None; positions.len()]);
+                return Ok(positions.iter().map(|_| None).collect());
             };
             let source_of = |position: &Position| {
                 let queued = state.index.queued_event(queue_id, position.0);
@@ -93,7 +95,7 @@ impl WalForwardQueues {
         let mut events = Vec::with_capacity(positions.len());
         for (position, entry) in positions.iter().zip(entries) {
             let event = match entry {
-                ReadResult::Payload(_, payload) => StoredEvent::decode(payload, queue),
+                ReadResult::Payload(_, payload) => decode(payload),
                 ReadResult::Damaged => None,
                 ReadResult::Failed(error) => {
                     return Err(SubscriptionError::Disk(error.to_string()));
@@ -242,7 +244,16 @@ impl ForwardQueues for WalForwardQueues {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
-        self.read_events(queue, positions).boxed()
+        let decode = move |payload| StoredEvent::decode(payload, queue);
+        self.read_events(queue, positions, decode).boxed()
+    }
+
+    fn read_raw<'a>(
+        &'a self,
+        queue: &'a QueueId,
+        positions: &'a [Position],
+    ) -> BoxFuture<'a, Result<Vec<Option<RawEvent>>, SubscriptionError>> {
+        self.read_events(queue, positions, RawEvent::parse).boxed()
     }
 
     fn mark_sent<'a>(
