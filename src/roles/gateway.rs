@@ -28,7 +28,7 @@ use ops::{
 };
 
 /// Time for which a drained gateway stays, so that cores get its last counts and marks. Its queues report once a
-/// second, and it tells cores every 200 ms.
+/// second, and it tells cores every 200 ms, or every 600 ms while many counts change.
 const LAST_REPORT: Duration = Duration::from_millis(1_500);
 
 /// Contents of a gateway's ready file, which it writes when it accepts events.

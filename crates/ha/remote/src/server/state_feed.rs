@@ -16,6 +16,13 @@ use reports::{NewsCursor, Source, facts::IngestorState};
 /// How often changed event counts and states of Ingestors are sent to each watching core.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// For so many Ingestors whose counts an update has, one of the next updates is left out. A core computes their
+/// statuses anew after each, but writes counts only every few seconds.
+const COUNTS_PER_SKIPPED_UPDATE: usize = 6;
+
+/// Two such pauses fit into the 1.5 s for which a drained gateway stays, so cores get its last counts and states.
+const MAX_SKIPPED_UPDATES: usize = 2;
+
 #[derive(Debug)]
 pub(super) struct StateFeed {
     journal: Arc<dyn Source>,
@@ -63,6 +70,12 @@ impl StateFeed {
                 return Err(tonic::Status::unavailable("the log is another one now"));
             }
             let mut messages = self.take_unsent_messages(now, &mut watcher);
+            // The first update has all counts, whether or not they change.
+            let skipped = if is_first {
+                0
+            } else {
+                updates_to_skip_after(&messages)
+            };
             // The first update is sent even if it is empty, and has the name of the gateway's Pod.
             if std::mem::take(&mut is_first) {
                 if messages.is_empty() {
@@ -78,6 +91,9 @@ impl StateFeed {
             for mut message in messages {
                 message.log = journal_id.0;
                 outbox.send(message).await?;
+            }
+            for _ in 0..skipped {
+                ticks.tick().await;
             }
         }
     }
@@ -120,6 +136,12 @@ impl CachedStates {
     }
 }
 
+fn updates_to_skip_after(messages: &[pb::Standing]) -> usize {
+    let ingestors = messages.iter().flat_map(|it| &it.ingestors);
+    let counts = ingestors.filter(|it| it.tally.is_some()).count();
+    (counts / COUNTS_PER_SKIPPED_UPDATE).min(MAX_SKIPPED_UPDATES)
+}
+
 /// Packs an update into messages (`pb::Standing`) of limited size: the changed Ingestors, those whose event counts were
 /// removed (`without_tally`), and those whose state was removed (`without_facts`).
 fn to_messages(
@@ -155,4 +177,27 @@ fn update_for<'a, 'b>(
         tally: None,
         facts: None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_many_changed_counts_delay_the_next_update_and_not_for_long() {
+        let skipped = |count, tally: Option<Tally>| {
+            let ingestor = |_| pb::Ingestor {
+                tally: tally.as_ref().map(codec::from_tally),
+                ..pb::Ingestor::default()
+            };
+            updates_to_skip_after(&to_messages(
+                (0..count).map(ingestor),
+                Vec::new(),
+                Vec::new(),
+            ))
+        };
+        let with_counts = [5, 6, 12, 10_000].map(|count| skipped(count, Some(Tally::default())));
+        assert_eq!(with_counts, [0, 1, 2, 2]);
+        assert_eq!(skipped(10_000, None), 0);
+    }
 }
