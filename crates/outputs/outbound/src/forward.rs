@@ -39,6 +39,7 @@ use std::{
     net::SocketAddr,
     num::NonZeroUsize,
     sync::Arc,
+    time::Instant,
 };
 
 use ipnet::IpNet;
@@ -235,6 +236,8 @@ struct Shared {
     limits_and_order: Arc<LimitsAndOrder>,
     /// Seeds the generator of each task.
     random: Mutex<SmallRng>,
+    /// The ticks that the queues' timers share count from here.
+    started_at: Instant,
     metrics: Metrics,
 }
 
@@ -250,6 +253,7 @@ impl Shared {
             brokers: BrokerPool::new(gateway.pools.broker_clients.clone()),
             metrics: Metrics::register(registry)?,
             random: Mutex::new(SmallRng::seed_from_u64(gateway.seed)),
+            started_at: gateway.clock.instant(),
             gateway,
         })
     }

@@ -76,6 +76,10 @@ const MAX_FAILING_EVENTS: usize = 500_000;
 /// Number of failing events up to which a queue is never throttled, so that other teams' failures don't slow it.
 const FAILING_EVENTS_OF_ANY_QUEUE: usize = 1_024;
 
+/// Interval of the ticks at which all queues of a journal do what isn't urgent. A timer of its own for each would wake
+/// the thread several times for each event of a quiet queue.
+const TICK: Duration = Duration::from_millis(50);
+
 /// Times are measured from `started_at`.
 struct QueueTask {
     queue: Arc<Queue>,
@@ -198,6 +202,14 @@ impl QueueTask {
         now.saturating_duration_since(self.started_at)
     }
 
+    /// Returns the first [`TICK`] after this time.
+    fn tick_after(&self, at: Duration) -> Duration {
+        let since_first =
+            (self.started_at + at).saturating_duration_since(self.queue.shared.started_at);
+        let since_last = since_first.as_nanos() % TICK.as_nanos();
+        at + TICK.saturating_sub(Duration::from_nanos_u128(since_last))
+    }
+
     /// Returns whether a new task must take over: `ordered` has changed, or a Destination is back whose events were
     /// released without regard to their order.
     fn is_outdated(&self) -> bool {
@@ -241,12 +253,13 @@ impl QueueTask {
                 self.admission.give_back(self.routes.limiter());
             }
             let wakeups = [
-                self.start_sorting_if_due(now),
-                self.close_connections_if_idle(now),
+                self.start_sorting_if_due(now).map(|at| self.tick_after(at)),
+                self.close_connections_if_idle(now)
+                    .map(|at| self.tick_after(at)),
                 self.start_lookup_if_due(now),
                 self.start_commit_if_due(now),
                 self.refused_letter.as_ref().map(|it| it.check_at),
-                self.report_if_due(now),
+                self.report_if_due(now).map(|at| self.tick_after(at)),
                 self.schedule.next_wakeup(&self.limits(), now),
                 Some(self.blocked_until).filter(|until| *until > now),
             ];

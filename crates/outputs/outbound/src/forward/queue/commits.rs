@@ -5,17 +5,12 @@ use std::{sync::Arc, time::Duration};
 use futures::FutureExt as _;
 use tracing::warn;
 
-use super::{JOURNAL_RETRY, QueueTask};
+use super::{JOURNAL_RETRY, QueueTask, TICK};
 use base::Position;
 use journal::{SubscriptionError, forward::MAX_DEFERRAL};
 
 /// Number of sent events that aren't marked yet at which sending stops, as while the disk fails.
 const MAX_UNCOMMITTED: usize = 16_384;
-
-/// Time for which sent events are collected before they are marked in the journal, which costs a sync. A gateway that
-/// is killed sends those again. A stored journal then defers the mark, so that it shares another's upload. A queue for
-/// which senders or later events wait marks them at once.
-const COMMIT_DELAY: Duration = Duration::from_millis(50);
 
 #[derive(Default)]
 pub(super) struct Commits {
@@ -38,14 +33,17 @@ impl QueueTask {
         self.ordered.is_some() || self.queue.link.policy.lock().is_awaited
     }
 
+    /// Collects sent events until the next tick, since marking them costs a sync. A gateway that is killed sends those
+    /// again. A stored journal then defers the mark, so that it shares another's upload. A queue for which senders or
+    /// later events wait marks them at once.
     pub(super) fn commit_soon(&mut self, sent: Position, now: Duration) {
-        let delay = if self.are_marks_urgent() {
-            Duration::ZERO
+        let due_at = if self.are_marks_urgent() {
+            now
         } else {
-            COMMIT_DELAY
+            self.tick_after(now)
         };
         self.commits.waiting.push(sent);
-        self.commits.due_at.get_or_insert(now + delay);
+        self.commits.due_at.get_or_insert(due_at);
     }
 
     /// Marks the sent events, and drops those beyond the queue's part. Returns when to look again.
@@ -67,7 +65,7 @@ impl QueueTask {
         let deferral = if self.are_marks_urgent() {
             Duration::ZERO
         } else {
-            (due_at + MAX_DEFERRAL).saturating_sub(now + COMMIT_DELAY)
+            (due_at + MAX_DEFERRAL).saturating_sub(now + TICK)
         };
         self.steps
             .push(Arc::clone(&self.queue).commit(sent, deferral).boxed());

@@ -10,7 +10,7 @@ use api::destination::DestinationReason;
 use delivery::schedule::Trouble;
 use reports::facts::ForwardProblem;
 
-/// Longest time from a change of the queue's health until the supervisor can see it.
+/// Time from a change of the queue's health after which the next tick lets the supervisor see it.
 const REPORT_DELAY: Duration = Duration::from_millis(500);
 
 const STARVED: &str = "slow receivers use the namespace's share of the gateway's requests and memory: look for Destinations with a backlog, and lower their concurrency or timeout";
