@@ -12,11 +12,17 @@ mod state_feed;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use futures::stream::BoxStream;
 use prometheus::Registry;
-use tokio::sync::Semaphore;
+use tokio::{
+    sync::Semaphore,
+    time::{Interval, MissedTickBehavior, interval_at},
+};
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
 
@@ -92,6 +98,14 @@ impl Served {
         });
         Ok(Self { shared })
     }
+}
+
+/// Returns ticks that begin at once, and then keep step with all others since `origin`. So a gateway wakes once for all
+/// cores, however many there are.
+fn shared_ticks(origin: Instant, period: Duration) -> Interval {
+    let mut ticks = interval_at(origin.into(), period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    ticks
 }
 
 /// Returns the identity that a core's certificate proved.

@@ -6,15 +6,15 @@ use std::{
     collections::BTreeMap,
     fmt,
     sync::{Arc, OnceLock},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use futures::stream::BoxStream;
 use parking_lot::RwLock;
-use tokio::{sync::Semaphore, time::MissedTickBehavior};
+use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status, Streaming, service::Routes};
 
-use super::{MAX_WATCHERS, Outbox, Served, limited_service, peer_identity};
+use super::{MAX_WATCHERS, Outbox, Served, limited_service, peer_identity, shared_ticks};
 use crate::{
     JOURNAL_METADATA, LOG_METADATA,
     pb::{
@@ -24,7 +24,11 @@ use crate::{
         journal_server::Journal,
     },
 };
-use base::{LogId, tasks::Tasks};
+use base::{
+    LogId,
+    tasks::Tasks,
+    time::{Clock as _, SystemClock},
+};
 
 /// How often the list is checked for changes. Nothing announces the end of a lease.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
@@ -52,6 +56,7 @@ pub struct Journals {
     /// Empty while the gateway starts.
     knowledge: Arc<OnceLock<KnowledgeSource>>,
     lister_permits: Arc<Semaphore>,
+    started_at: Instant,
     tasks: Tasks,
 }
 
@@ -127,6 +132,7 @@ impl Journals {
             is_local_accepting: None,
             stored: Arc::default(),
             knowledge: Arc::default(),
+            started_at: SystemClock.instant(),
             lister_permits: Arc::new(Semaphore::new(MAX_WATCHERS)),
             tasks: tasks.clone(),
         }
@@ -192,8 +198,7 @@ impl Journals {
 
     /// Sends a core the list at each change and each second. Returns why the core takes no more.
     async fn send_lists(&self, outbox: &Outbox<pb::JournalList>) -> Status {
-        let mut ticks = tokio::time::interval(CHECK_EVERY);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut ticks = shared_ticks(self.started_at, CHECK_EVERY);
         let (mut sent, mut checks) = (pb::JournalList::default(), 0);
         loop {
             ticks.tick().await;

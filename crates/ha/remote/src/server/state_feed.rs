@@ -3,12 +3,19 @@
 
 mod change_tracker;
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use self::change_tracker::{ChangeTracker, WatcherPosition};
-use super::{super::split, Outbox};
+use super::{super::split, Outbox, shared_ticks};
 use crate::{codec, pb};
-use base::IngestorUid;
+use base::{
+    IngestorUid,
+    time::{Clock as _, SystemClock},
+};
 use journal::Tally;
 use parking_lot::Mutex;
 use reports::{NewsCursor, Source, facts::IngestorState};
@@ -26,13 +33,14 @@ const MAX_SKIPPED_UPDATES: usize = 2;
 #[derive(Debug)]
 pub(super) struct StateFeed {
     journal: Arc<dyn Source>,
+    started_at: Instant,
     cache: Mutex<CachedStates>,
 }
 
 /// Event counts and states of all Ingestors, as the gateway's journal last gave them.
 #[derive(Debug, Default)]
 struct CachedStates {
-    /// Time after which the journal is asked for newer values. `None`: it was never asked.
+    /// Time after which the journal is asked for newer values. `None`: at once.
     fresh_until: Option<tokio::time::Instant>,
     cursor: NewsCursor,
     tallies: ChangeTracker<Tally>,
@@ -50,6 +58,7 @@ impl StateFeed {
     pub(super) fn new(journal: Arc<dyn Source>) -> Self {
         Self {
             journal,
+            started_at: SystemClock.instant(),
             cache: Mutex::default(),
         }
     }
@@ -61,8 +70,9 @@ impl StateFeed {
         outbox: &Outbox<pb::Standing>,
     ) -> Result<(), tonic::Status> {
         let journal_id = self.journal.log();
-        let mut ticks = tokio::time::interval(UPDATE_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = shared_ticks(self.started_at, UPDATE_INTERVAL);
+        // The first tick has the time of the origin, by which any cache would look fresh.
+        self.cache.lock().fresh_until = None;
         let (mut watcher, mut is_first) = (Watcher::default(), true);
         loop {
             let now = ticks.tick().await;
