@@ -3,12 +3,19 @@
 
 mod change_tracker;
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use self::change_tracker::{ChangeTracker, WatcherPosition};
-use super::{super::split, Outbox};
+use super::{super::split, Outbox, shared_ticks};
 use crate::{codec, pb};
-use base::IngestorUid;
+use base::{
+    IngestorUid,
+    time::{Clock as _, SystemClock},
+};
 use journal::Tally;
 use parking_lot::Mutex;
 use reports::{NewsCursor, Source, facts::IngestorState};
@@ -16,16 +23,24 @@ use reports::{NewsCursor, Source, facts::IngestorState};
 /// How often changed event counts and states of Ingestors are sent to each watching core.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// For so many Ingestors whose counts an update has, one of the next updates is left out. A core computes their
+/// statuses anew after each, but writes counts only every few seconds.
+const COUNTS_PER_SKIPPED_UPDATE: usize = 6;
+
+/// Two such pauses fit into the 1.5 s for which a drained gateway stays, so cores get its last counts and states.
+const MAX_SKIPPED_UPDATES: usize = 2;
+
 #[derive(Debug)]
 pub(super) struct StateFeed {
     journal: Arc<dyn Source>,
+    started_at: Instant,
     cache: Mutex<CachedStates>,
 }
 
 /// Event counts and states of all Ingestors, as the gateway's journal last gave them.
 #[derive(Debug, Default)]
 struct CachedStates {
-    /// Time after which the journal is asked for newer values. `None`: it was never asked.
+    /// Time after which the journal is asked for newer values. `None`: at once.
     fresh_until: Option<tokio::time::Instant>,
     cursor: NewsCursor,
     tallies: ChangeTracker<Tally>,
@@ -43,6 +58,7 @@ impl StateFeed {
     pub(super) fn new(journal: Arc<dyn Source>) -> Self {
         Self {
             journal,
+            started_at: SystemClock.instant(),
             cache: Mutex::default(),
         }
     }
@@ -54,8 +70,9 @@ impl StateFeed {
         outbox: &Outbox<pb::Standing>,
     ) -> Result<(), tonic::Status> {
         let journal_id = self.journal.log();
-        let mut ticks = tokio::time::interval(UPDATE_INTERVAL);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut ticks = shared_ticks(self.started_at, UPDATE_INTERVAL);
+        // The first tick has the time of the origin, by which any cache would look fresh.
+        self.cache.lock().fresh_until = None;
         let (mut watcher, mut is_first) = (Watcher::default(), true);
         loop {
             let now = ticks.tick().await;
@@ -63,6 +80,12 @@ impl StateFeed {
                 return Err(tonic::Status::unavailable("the log is another one now"));
             }
             let mut messages = self.take_unsent_messages(now, &mut watcher);
+            // The first update has all counts, whether or not they change.
+            let skipped = if is_first {
+                0
+            } else {
+                updates_to_skip_after(&messages)
+            };
             // The first update is sent even if it is empty, and has the name of the gateway's Pod.
             if std::mem::take(&mut is_first) {
                 if messages.is_empty() {
@@ -78,6 +101,9 @@ impl StateFeed {
             for mut message in messages {
                 message.log = journal_id.0;
                 outbox.send(message).await?;
+            }
+            for _ in 0..skipped {
+                ticks.tick().await;
             }
         }
     }
@@ -120,6 +146,12 @@ impl CachedStates {
     }
 }
 
+fn updates_to_skip_after(messages: &[pb::Standing]) -> usize {
+    let ingestors = messages.iter().flat_map(|it| &it.ingestors);
+    let counts = ingestors.filter(|it| it.tally.is_some()).count();
+    (counts / COUNTS_PER_SKIPPED_UPDATE).min(MAX_SKIPPED_UPDATES)
+}
+
 /// Packs an update into messages (`pb::Standing`) of limited size: the changed Ingestors, those whose event counts were
 /// removed (`without_tally`), and those whose state was removed (`without_facts`).
 fn to_messages(
@@ -155,4 +187,27 @@ fn update_for<'a, 'b>(
         tally: None,
         facts: None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_many_changed_counts_delay_the_next_update_and_not_for_long() {
+        let skipped = |count, tally: Option<Tally>| {
+            let ingestor = |_| pb::Ingestor {
+                tally: tally.as_ref().map(codec::from_tally),
+                ..pb::Ingestor::default()
+            };
+            updates_to_skip_after(&to_messages(
+                (0..count).map(ingestor),
+                Vec::new(),
+                Vec::new(),
+            ))
+        };
+        let with_counts = [5, 6, 12, 10_000].map(|count| skipped(count, Some(Tally::default())));
+        assert_eq!(with_counts, [0, 1, 2, 2]);
+        assert_eq!(skipped(10_000, None), 0);
+    }
 }
