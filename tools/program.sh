@@ -16,9 +16,9 @@ target=$architecture-unknown-linux-musl
 built=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 llvm_tools=$(rustc --print target-libdir)/../bin
 
-build() { # folder, the compiler's flags
+build() { # folder, the compiler's flags, and further ones for the last crate and the link
     CARGO_TARGET_DIR=$1 RUSTFLAGS=$2 CARGO_ZIGBUILD_ZIG_PATH=$zig/ziglang/zig \
-        "$zig/bin/cargo-zigbuild" zigbuild --profile dist --locked --bin zen-fabric --target "$target" >&2
+        "$zig/bin/cargo-zigbuild" rustc --profile dist --locked --bin zen-fabric --target "$target" -- "${@:3}" >&2
 }
 
 # Sets `profile` to a file with the counts. It is kept while the program stays the same, since new counts rebuild all.
@@ -26,8 +26,8 @@ train() {
     if command -v rustup >/dev/null; then rustup component add llvm-tools >&2; fi
     # These optimizations come after the counters are placed. Without them the build is quicker, and its counts still fit.
     local quick="-C llvm-args=-inline-threshold=0 -C llvm-args=-inlinehint-threshold=0 -C no-vectorize-loops -C no-vectorize-slp"
-    # Zig's linker refuses the option that adds the counting code.
-    build "$built/pgo" "-C profile-generate -C linker=cc $quick"
+    # Zig's linker refuses the option that adds the counting code. The link would optimize all crates once more.
+    build "$built/pgo" "-C profile-generate -C linker=cc $quick" -C opt-level=0 -C debug-assertions=off
     local counting=$built/pgo/$target/dist/zen-fabric counts=$built/pgo/counts
     profile=$built/pgo/$(cksum <"$counting" | tr ' ' -).profdata
     [[ ! -e $profile ]] || return 0
