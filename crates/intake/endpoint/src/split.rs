@@ -185,6 +185,12 @@ impl Batch<'_> {
         self.entries.len()
     }
 
+    /// Returns the number of entries, counted once for each output.
+    #[must_use]
+    pub const fn copy_count(&self) -> usize {
+        self.entries.len().saturating_mul(self.settings.outputs)
+    }
+
     /// Returns the bytes of all parts with their heads, counted once for each output.
     #[must_use]
     pub fn stored_bytes(&self) -> usize {

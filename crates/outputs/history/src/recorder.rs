@@ -33,9 +33,6 @@ const MIN_PAUSE: Duration = Duration::from_millis(100);
 /// Bytes that a round should find. With their other copies, they are still in the journal's cache when they are read.
 const ROUND_BYTES: u32 = 2 << 20;
 
-/// Bytes from which a round shows a burst of events, which summaries must not slow down.
-const BUSY_BYTES: u64 = 256 * 1_024;
-
 /// Longest time for which a search waits until the events that were accepted before it are in the files.
 const MAX_CATCH_UP: Duration = Duration::from_secs(2);
 
@@ -135,13 +132,13 @@ impl History {
                 .round(&mut transfers, &mut activity, MAX_DEFERRAL)
                 .await;
             self.report(&member).await;
+            let now = clock.instant();
+            let pause = pause_after(bytes, now.saturating_duration_since(last_round_at));
+            (last_round_at, round_at) = (now, now + pause);
             progress.send_modify(|it| {
                 it.ended_rounds += 1;
-                it.was_last_round_busy = bytes >= BUSY_BYTES;
+                it.was_last_round_busy = pause < MAX_PAUSE;
             });
-            let now = clock.instant();
-            round_at = now + pause_after(bytes, now.saturating_duration_since(last_round_at));
-            last_round_at = now;
         }
     }
 

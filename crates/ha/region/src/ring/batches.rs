@@ -146,6 +146,10 @@ impl Batches {
 }
 
 #[cfg(test)]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "tokio's paused time is the clock of this test"
+)]
 mod tests {
     use std::pin::pin;
 

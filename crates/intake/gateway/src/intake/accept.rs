@@ -84,7 +84,7 @@ impl Intake {
         verified.reply_deadline = reply_deadline(route, pending.arrived_at);
         verified.wait_seconds = prefer::wait_seconds(&head.headers, self.limits.max_wait.as_secs());
         let began_at = self.clock.instant();
-        let parts = self.admit_parts(route, &mut verified.event, payload.memory.as_ref())?;
+        let parts = self.admit_parts(route, spec, &mut verified.event, payload.memory.as_ref())?;
         let submission = Submission {
             route,
             spec,

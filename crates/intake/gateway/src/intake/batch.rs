@@ -36,6 +36,10 @@ use ops::telemetry::context;
 /// Memory that a part takes beside its bytes: its event, its result, and its turn at the gate.
 const PART_OVERHEAD: usize = 2 * 1_024;
 
+/// Most that is reserved for that overhead. With it, the largest batch still fits into a namespace's memory for bodies,
+/// but no second one beside it.
+const MAX_OVERHEAD: usize = 96 << 20;
+
 /// Number of parts, and bytes, above which work on them takes milliseconds, and leaves the threads for requests.
 const MANY_PARTS: usize = 16;
 const MANY_BYTES: usize = 64 * 1_024;
@@ -74,6 +78,7 @@ impl Intake {
     pub(super) fn admit_parts(
         &self,
         route: &Route,
+        spec: &Spec,
         request: &mut Event,
         body_memory: Option<&BodyMemory>,
     ) -> Result<Option<AdmittedParts>, Problem> {
@@ -95,7 +100,13 @@ impl Intake {
             return Ok(None);
         };
         let (entries, bytes) = (batch.entry_count(), batch.stored_bytes());
-        let needed = bytes + batch.scratch_bytes() + entries * PART_OVERHEAD;
+        // One write has the copies of all its parts in memory.
+        let at_once = if self.takes_lists_whole(route, spec) {
+            batch.copy_count()
+        } else {
+            entries
+        };
+        let needed = bytes + batch.scratch_bytes() + (at_once * PART_OVERHEAD).min(MAX_OVERHEAD);
         let memory = body_memory.map(|it| it.reserve_for_parts(needed));
         let memory = memory.transpose()?.map(Arc::new);
         self.owe_rate_limits(route, entries - 1);

@@ -43,6 +43,8 @@ pub async fn event_to_retry(
                     "`when` of {other} is false for it"
                 )));
             }
+            // A batch's dead letters wait for the commit together, and a compiled `when` can take megabytes.
+            drop(entry);
             let position = letter.id.record.position;
             let cancelled = queues
                 .cancel_letter(position, "`when` is false for it now")

@@ -16,7 +16,7 @@ use crate::{
 };
 use base::{Group, blocking::run_blocking_if, planted};
 use decide::forward::CompiledQueue;
-use endpoint::routes::Spec;
+use endpoint::routes::{Route, Spec};
 use journal::AppendError;
 
 /// Number of parts whose copies are built and staged at once. Other appends wait while they are staged, and a store
@@ -41,14 +41,19 @@ impl Intake {
         let Some(&Submission { route, spec, .. }) = parts.first() else {
             return Vec::new();
         };
-        // The gateway that has the sender may know of an ordered subscriber before this one does.
-        let is_ordered = self.has_ordered_output(route, spec) || may_be_ordered(&self.local, spec);
-        if is_ordered && self.choice.has_store() && !planted!(TakesBeginningOfCopy) {
+        if self.takes_lists_whole(route, spec) && !planted!(TakesBeginningOfCopy) {
             let writing =
                 (self.local).write_parts(parts, spec, memory.clone(), Leaves::AllOrNothing);
             return writing.await;
         }
         self.local.deliver_parts(parts, spec, memory).await
+    }
+
+    /// Returns whether the local journal would take all parts of a batch in one write.
+    pub(super) fn takes_lists_whole(&self, route: &Route, spec: &Spec) -> bool {
+        // The gateway that has the sender may know of an ordered subscriber before this one does.
+        let is_ordered = self.has_ordered_output(route, spec) || may_be_ordered(&self.local, spec);
+        is_ordered && self.choice.has_store()
     }
 }
 
