@@ -36,9 +36,8 @@ use ops::telemetry::context;
 /// Memory that a part takes beside its bytes: its event, its result, and its turn at the gate.
 const PART_OVERHEAD: usize = 2 * 1_024;
 
-/// Most that is reserved for that overhead. With it, the largest batch still fits into a namespace's memory for bodies,
-/// but no second one beside it.
-const MAX_OVERHEAD: usize = 96 << 20;
+/// Most that is reserved for that overhead, so that every batch that `split` accepts fits into a namespace's memory.
+const MAX_OVERHEAD: usize = 64 << 20;
 
 /// Number of parts, and bytes, above which work on them takes milliseconds, and leaves the threads for requests.
 const MANY_PARTS: usize = 16;
