@@ -33,7 +33,7 @@ use crate::{
 };
 use api::decision::Identity;
 use base::{IngestorUid, LogId, Millis, Position, disk::Disk};
-use journal::{RawEvent, Tally};
+use journal::{StoredEvent, Tally};
 
 /// Size at which a new file begins. A search holds one file in memory.
 const FILE_BYTES: u64 = 8 * 1_024 * 1_024;
@@ -64,7 +64,7 @@ pub(crate) struct Owner {
 pub(crate) struct Batch {
     /// Number of the queue's events in front of these.
     pub(crate) number: u64,
-    pub(crate) events: Vec<(Position, RawEvent)>,
+    pub(crate) events: Vec<(Position, StoredEvent)>,
 }
 
 pub(crate) struct Store {
@@ -364,7 +364,11 @@ impl Store {
         let Some(files) = self.ingestors.get_mut(uid) else {
             return false;
         };
-        let last_time = batch.events.iter().map(|(_, it)| it.accepted_at).max();
+        let last_time = batch
+            .events
+            .iter()
+            .map(|(_, it)| it.event.accepted_at)
+            .max();
         let last_time = last_time.unwrap_or_default();
         match result {
             Ok(true) => return true,
@@ -389,7 +393,7 @@ impl Store {
         if !self.make_room(&folder, Some(uid), encoded.len() as u64)? {
             return Ok(false);
         }
-        let times = batch.events.iter().map(|(_, it)| it.accepted_at);
+        let times = batch.events.iter().map(|(_, it)| it.event.accepted_at);
         let extent = Extent {
             position: batch.events.first().map(|(at, _)| *at).unwrap_or_default(),
             from: times.clone().min().unwrap_or_default(),

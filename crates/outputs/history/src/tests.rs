@@ -47,8 +47,8 @@ fn turn() -> Turn {
     SearchTurns::default().wait().now_or_never().unwrap()
 }
 
-fn stored(event: &Event) -> journal::RawEvent {
-    journal::StoredEvent::encode(event.clone()).into()
+fn stored(event: &Event) -> journal::StoredEvent {
+    journal::StoredEvent::encode(event.clone())
 }
 
 fn event(ingestor: &str, body: String, accepted_at: Millis) -> Event {
@@ -384,7 +384,7 @@ fn a_flipped_bit_costs_one_event_and_is_named() {
 fn an_entry_that_cannot_be_decoded_is_named_although_its_checksum_is_right() {
     let mut bench = Bench::new(MIB, &["a-x"]);
     let mut batch = bench.accept("a-x", 3, 0);
-    batch.events[1].1.payload = vec![0xFE; 200].into();
+    batch.events[1].1.set_payload(vec![0xFE; 200].into());
     assert!(bench.write("a-x", &batch));
     let (positions, damage) = bench.all("a-x");
     assert_eq!(positions, [0, 2]);

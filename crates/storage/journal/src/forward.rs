@@ -8,7 +8,7 @@ use std::{fmt, num::NonZeroUsize, sync::Arc, time::Duration};
 use futures::future::BoxFuture;
 
 use crate::{
-    LetterSummary, RawEvent, StoredEvent, SubscriptionError, Tally,
+    LetterSummary, StoredEvent, SubscriptionError, Tally,
     changes::{ChangeSet, Cursor},
     erasure::ErasableLog,
     fan_out::FanOutLog,
@@ -113,13 +113,6 @@ pub trait ForwardQueues: Send + Sync + fmt::Debug + 'static {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>>;
-
-    /// Like [`ForwardQueues::read`], but decompresses no body.
-    fn read_raw<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<RawEvent>>, SubscriptionError>>;
 
     /// Stores durably that these events were sent.
     fn mark_sent<'a>(

@@ -46,7 +46,7 @@ pub use ends::{EventOutcome, ItemCounts, ItemTally, OutcomeKind, Tally};
 pub use letter::{DeadLetter, LetterSummary};
 pub use port::Journal;
 pub use subscription::{Claim, Subscription};
-pub use wal::{CompressedBody, RawEvent, StoredEvent};
+pub use wal::{CompressedBody, StoredEvent};
 
 use base::{
     Bucket, Epoch, Event, Holder, IngestorUid, KeyHash, LetterId, LogId, Millis, Record, RecordId,

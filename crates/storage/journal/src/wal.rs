@@ -74,7 +74,7 @@ use self::{
 use super::{AppendError, IngestorUid, LogId, SpecDigest};
 use base::{disk, time::Clock};
 
-pub use entry::{CompressedBody, RawEvent, StoredEvent};
+pub use entry::{CompressedBody, StoredEvent};
 #[cfg(feature = "testing")]
 pub use options::Mutant;
 pub use options::{Durability, Options, OptionsError};

@@ -28,21 +28,6 @@ const PAUSE: Duration = Duration::from_millis(1);
 /// The same for an owner with a store, where the event waits up to 50 ms for a commit anyway.
 const PAUSE_WITH_STORE: Duration = Duration::from_millis(8);
 
-/// The same after a batch of [`BUSY_EVENTS`]. More events then share a batch, and those of a quiet time wait no longer.
-const BUSY_PAUSE_WITH_STORE: Duration = Duration::from_millis(24);
-const BUSY_EVENTS: usize = 3;
-
-/// Returns the least time until the batch after one with so many `events`.
-const fn pause_after(events: usize, has_store: bool) -> Duration {
-    if !has_store {
-        PAUSE
-    } else if events < BUSY_EVENTS {
-        PAUSE_WITH_STORE
-    } else {
-        BUSY_PAUSE_WITH_STORE
-    }
-}
-
 /// The caller's end of a stream. The bytes of its events are limited by the ring's pool.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
@@ -90,19 +75,15 @@ impl Batches {
         has_store: bool,
         lost: CancellationToken,
     ) -> impl Stream<Item = pb::EventBatch> + Send + 'static {
-        let next = move |(batches, lost, pause): (
-            Arc<Self>,
-            CancellationToken,
-            Option<Duration>,
-        )| async move {
-            if let Some(pause) = pause {
+        let pause = if has_store { PAUSE_WITH_STORE } else { PAUSE };
+        let next = move |(batches, lost, must_pause): (Arc<Self>, CancellationToken, bool)| async move {
+            if must_pause {
                 sleep(pause).await;
             }
             let (batch, is_full) = lost.run_until_cancelled(batches.next_batch()).await?;
-            let pause = (!is_full).then(|| pause_after(batch.events.len(), has_store));
-            Some((batch, (batches, lost, pause)))
+            Some((batch, (batches, lost, !is_full)))
         };
-        stream::unfold((self, lost, None), next)
+        stream::unfold((self, lost, false), next)
     }
 
     /// Waits for events. Returns them, and whether they fill the batch.
@@ -142,40 +123,5 @@ impl Batches {
                 }
             }
         }
-    }
-}
-
-#[cfg(test)]
-#[expect(
-    clippy::disallowed_methods,
-    reason = "tokio's paused time is the clock of this test"
-)]
-mod tests {
-    use std::pin::pin;
-
-    use futures::StreamExt as _;
-    use tokio::time::Instant;
-
-    use super::*;
-
-    /// Returns how many milliseconds each of these batches waits, if its events come just after the one before.
-    async fn waits(sizes: &[u64], has_store: bool) -> Vec<u128> {
-        let batches = Arc::new(Batches::default());
-        let mut outgoing = pin!(Arc::clone(&batches).outgoing(has_store, CancellationToken::new()));
-        let mut waits = Vec::new();
-        for size in sizes {
-            let events = (0..*size).map(|number| (number, pb::BatchedEvent::default()));
-            batches.pending.lock().unsent.extend(events);
-            let began_at = Instant::now();
-            outgoing.next().await.unwrap();
-            waits.push(began_at.elapsed().as_millis());
-        }
-        waits
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn only_a_busy_stream_to_an_owner_with_a_store_pauses_for_long() {
-        assert_eq!(waits(&[1, 2, 3, 1, 1], true).await, [0, 8, 8, 24, 8]);
-        assert_eq!(waits(&[3, 3], false).await, [0, 1]);
     }
 }

@@ -9,7 +9,9 @@ use crate::{
     store::{Batch, Store},
 };
 use base::{HISTORY_QUEUE, IngestorUid, Position, QueueId, locks::FairLock, pool::FairPool};
-use journal::{RawEvent, SubscriptionError, Tally, forward::QueuedCopy, wal::COMMIT_SHARE_BYTES};
+use journal::{
+    StoredEvent, SubscriptionError, Tally, forward::QueuedCopy, wal::COMMIT_SHARE_BYTES,
+};
 
 /// Size from which an event was a large write of the journal, together with one more copy. It takes a turn here too, or
 /// a small event would wait for it and for the next large body.
@@ -161,7 +163,7 @@ impl Transfer<'_> {
             let (batch, rest) = chunk.split_at(count_to_reach(chunk, max_bytes));
             let _writing = history.recorder.limits.writing.lock(namespace).await;
             let positions = positions_of(batch);
-            let events = history.gateway.queues.read_raw(queue, &positions).await?;
+            let events = history.gateway.queues.read(queue, &positions).await?;
             let events = positions.into_iter().zip(events);
             let events = events.filter_map(|(position, event)| Some((position, event?)));
             let events = events.collect();
@@ -174,7 +176,8 @@ impl Transfer<'_> {
     async fn store_batch(&self, batch: Batch) -> Result<(), Interruption> {
         let (history, uid) = (self.history, self.uid.clone());
         let (now, count) = (history.gateway.clock.now(), batch.events.len() as u64);
-        let is_recent = |(_, it): &(_, RawEvent)| now.since(it.accepted_at) < MAX_WAIT_FOR_DISK;
+        let is_recent =
+            |(_, it): &(_, StoredEvent)| now.since(it.event.accepted_at) < MAX_WAIT_FOR_DISK;
         let may_wait = batch.events.iter().all(is_recent) && self.has_journal_room();
         let storing = history.with_store(move |store| {
             // A round may have erased the Ingestor's history since the transfer began.

@@ -10,9 +10,13 @@ const HOOK: &str = "shop-hook";
 const WANTED_AT: Millis = Millis(START.0 + 50);
 
 /// Returns an event whose payload lacks its last byte, which is a part of its query's length.
-fn cut_short(event: &Event) -> journal::RawEvent {
+fn cut_short(event: &Event) -> journal::StoredEvent {
+    let encode = |it| Codec::new(0).encode(&[(Position(0), it)]);
     let mut broken = stored(event);
-    broken.payload.truncate(broken.payload.len() - 1);
+    broken.set_payload(Vec::new().into());
+    let header_len = encode(broken.clone()).len();
+    let entry = encode(stored(event));
+    broken.set_payload(entry[header_len..entry.len() - 1].to_vec().into());
     broken
 }
 

@@ -111,7 +111,7 @@ fn a_summary_does_not_hide_an_entry_that_cannot_be_decoded() {
     let mut bench = Bench::new(64 * MIB, &[HOOK]);
     bench.store.shape.covered_bytes = 1;
     let mut batch = bench.accept(HOOK, 3, 0);
-    batch.events[1].1.payload = vec![0xFE; 200].into();
+    batch.events[1].1.set_payload(vec![0xFE; 200].into());
     assert!(bench.write(HOOK, &batch));
     bench.wait(HOUR + HOUR / 60);
     bench.keep(HOOK, 1, 0);

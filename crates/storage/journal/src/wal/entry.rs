@@ -16,7 +16,7 @@ use base::{Epoch, Holder, IngestorUid, LetterId, LogId, Position, RecordId, Spec
 
 pub(super) use body::StoredBody;
 pub use compressed_body::CompressedBody;
-pub use event::{RawEvent, StoredEvent};
+pub use event::StoredEvent;
 pub(super) use event::{
     StoredOrigin, encode_event, event_size, put_event_head, read_event, read_event_head,
     read_head_and_body_len, window_millis,

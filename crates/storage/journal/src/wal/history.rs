@@ -1,7 +1,7 @@
 //! Encodes the files of the history: the journal's entries of events, one after the other, with nothing around them.
 
 use super::{
-    entry::{RawEvent, read_event, read_event_head},
+    entry::{StoredEvent, read_event, read_event_head},
     format::{CrcSeed, ENTRY_HEADER_LEN, EntryKind, decode_entry, push_entry},
 };
 use base::{Event, Millis, Position};
@@ -55,7 +55,7 @@ impl Codec {
 
     /// Returns entries with the payloads that these events had in the journal. Only the headers are new.
     #[must_use]
-    pub fn encode(self, events: &[(Position, RawEvent)]) -> Vec<u8> {
+    pub fn encode(self, events: &[(Position, StoredEvent)]) -> Vec<u8> {
         let sizes = events.iter().map(|(_, it)| it.payload.len());
         let mut out = Vec::with_capacity(sizes.map(|it| ENTRY_HEADER_LEN + it).sum());
         for (position, event) in events {

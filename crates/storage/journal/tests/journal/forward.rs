@@ -156,12 +156,9 @@ fn the_history_gets_the_entries_that_the_queue_has() {
     let read = journal.drive(journal.queues.read(&queue, &[position]));
     let stored = read.unwrap().remove(0).unwrap();
     let codec = zen_fabric_journal::wal::history::Codec::new(42);
-    let file = codec.encode(&[(position, stored.into())]);
+    let file = codec.encode(&[(position, stored)]);
     assert_eq!(codec.decode(&file)[0].event().as_ref(), Some(&copy));
-    assert_eq!(
-        file,
-        codec.encode(&[(position, StoredEvent::encode(copy).into())])
-    );
+    assert_eq!(file, codec.encode(&[(position, StoredEvent::encode(copy))]));
 }
 
 #[test]

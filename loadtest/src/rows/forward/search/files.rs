@@ -65,7 +65,7 @@ impl History {
                 serde_json::to_writer(&mut lines, &line)?;
                 lines.push(b'\n');
             }
-            events.push((position(number), StoredEvent::encode(event).into()));
+            events.push((position(number), StoredEvent::encode(event)));
         }
         let Range { start, end } = numbers;
         let name = format!(

@@ -23,7 +23,7 @@ use base::{
     locks::FairGuard,
 };
 use journal::{
-    LetterSummary, RawEvent, StoredEvent, SubscriptionError, Tally,
+    LetterSummary, StoredEvent, SubscriptionError, Tally,
     changes::{ChangeSet, Cursor},
     erasure::ErasableLog,
     fan_out::FanOutLog,
@@ -166,14 +166,6 @@ impl ForwardQueues for Queues {
             read
         }
         .boxed()
-    }
-
-    fn read_raw<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<RawEvent>>, SubscriptionError>> {
-        self.real.read_raw(queue, positions)
     }
 
     fn mark_sent<'a>(

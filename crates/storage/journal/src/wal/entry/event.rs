@@ -234,7 +234,7 @@ pub(in crate::wal) fn read_event(payload: &[u8]) -> Option<Event> {
 pub struct StoredEvent {
     /// Its body is always plain.
     pub event: Event,
-    payload: Bytes,
+    pub(in crate::wal) payload: Bytes,
 }
 
 impl StoredEvent {
@@ -253,6 +253,12 @@ impl StoredEvent {
         (self.event, compressed)
     }
 
+    /// Replaces the payload, as a faulty writer would: its checksum will be right.
+    #[cfg(feature = "testing")]
+    pub fn set_payload(&mut self, payload: Bytes) {
+        self.payload = payload;
+    }
+
     /// Decodes an event of `queue`. Unless it is compressed, its headers and body are slices of `payload`.
     pub(in crate::wal) fn decode(payload: Bytes, queue: &QueueId) -> Option<Self> {
         let parts = EventParts::parse(&payload)?;
@@ -263,32 +269,6 @@ impl StoredEvent {
             parts.into_event(queue.clone(), Bytes::copy_from_slice)?
         };
         Some(Self { event, payload })
-    }
-}
-
-/// An event as its entry has it, for a reader that only passes it on. Nothing shows that its body can be decompressed.
-#[derive(Clone, Debug)]
-pub struct RawEvent {
-    pub accepted_at: Millis,
-    pub payload: Bytes,
-}
-
-impl RawEvent {
-    pub(in crate::wal) fn parse(payload: Bytes) -> Option<Self> {
-        let accepted_at = EventParts::parse(&payload)?.head.accepted_at;
-        Some(Self {
-            accepted_at,
-            payload,
-        })
-    }
-}
-
-impl From<StoredEvent> for RawEvent {
-    fn from(stored: StoredEvent) -> Self {
-        Self {
-            accepted_at: stored.event.accepted_at,
-            payload: stored.payload,
-        }
     }
 }
 

@@ -11,7 +11,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 
 use self::spare_room::SpareRoom;
@@ -24,7 +23,7 @@ use crate::{
     forward::{Discarded, ForwardQueues, LetterCounts, OwnerFilter, QueuedCopy},
     wal::{
         engine::{Engine, lock},
-        entry::{RawEvent, StoredEvent, single_item_counts},
+        entry::{StoredEvent, single_item_counts},
         fan_out::WalFanOut,
         index::{letter_notes::DiscardLimit, queue::QueuedEvent},
         read::{EntrySource, ReadResult, read_copies, run_blocking},
@@ -71,19 +70,18 @@ fn outcome(position: Position, end: OutcomeKind, letters: Vec<Letter>) -> EventO
 }
 
 impl WalForwardQueues {
-    async fn read_events<T>(
+    async fn read_events(
         &self,
         queue: &QueueId,
         positions: &[Position],
-        decode: impl Fn(Bytes) -> Option<T> + Send,
-    ) -> Result<Vec<Option<T>>, SubscriptionError> {
+    ) -> Result<Vec<Option<StoredEvent>>, SubscriptionError> {
         let engine = &self.subscription.engine;
         let (queue_id, sources) = {
             let state = engine.state();
             WalSubscription::ensure_open(&state)?;
             // An erasure also reads the events that wait for a core.
             let Some(queue_id) = state.index.ingestor_id(queue) else {
-                return Ok(positions.iter().map(|_| None).collect());
+                return Ok(vec![None; positions.len()]);
             };
             let source_of = |position: &Position| {
                 let queued = state.index.queued_event(queue_id, position.0);
@@ -95,7 +93,7 @@ impl WalForwardQueues {
         let mut events = Vec::with_capacity(positions.len());
         for (position, entry) in positions.iter().zip(entries) {
             let event = match entry {
-                ReadResult::Payload(_, payload) => decode(payload),
+                ReadResult::Payload(_, payload) => StoredEvent::decode(payload, queue),
                 ReadResult::Damaged => None,
                 ReadResult::Failed(error) => {
                     return Err(SubscriptionError::Disk(error.to_string()));
@@ -244,16 +242,7 @@ impl ForwardQueues for WalForwardQueues {
         queue: &'a QueueId,
         positions: &'a [Position],
     ) -> BoxFuture<'a, Result<Vec<Option<StoredEvent>>, SubscriptionError>> {
-        let decode = move |payload| StoredEvent::decode(payload, queue);
-        self.read_events(queue, positions, decode).boxed()
-    }
-
-    fn read_raw<'a>(
-        &'a self,
-        queue: &'a QueueId,
-        positions: &'a [Position],
-    ) -> BoxFuture<'a, Result<Vec<Option<RawEvent>>, SubscriptionError>> {
-        self.read_events(queue, positions, RawEvent::parse).boxed()
+        self.read_events(queue, positions).boxed()
     }
 
     fn mark_sent<'a>(

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use zen_fabric_journal::{
-    CompressedBody, RawEvent, StoredEvent,
+    CompressedBody, StoredEvent,
     port::{Endpoints as _, Letters as _, Log as _},
     wal::{compressed_bodies_in, history::Codec},
 };
@@ -290,7 +290,7 @@ fn the_history_gets_the_compressed_entry_and_reads_the_plain_body() {
     let journal = Stepped::open(&compressing(), options());
     accepted(journal.append(1, PLAIN_BYTES));
     let position = journal.positions(&queue())[0];
-    let read = journal.drive(journal.queues.read_raw(&queue(), &[position]));
+    let read = journal.drive(journal.queues.read(&queue(), &[position]));
     let codec = Codec::new(42);
     let file = codec.encode(&[(position, read.unwrap().remove(0).unwrap())]);
     assert!(file.len() < PLAIN_BYTES / 100);
@@ -310,25 +310,10 @@ fn a_body_that_cannot_be_decompressed_counts_as_damage_and_holds_up_no_other() {
 }
 
 #[test]
-fn a_body_that_cannot_be_decompressed_is_damage_in_the_history_too() {
-    let journal = Stepped::open(&compressing(), options());
-    with_mistakes(&[&Mistake::BodyHasWrongLength], || {
-        accepted(journal.append(1, PLAIN_BYTES))
-    });
-    let position = journal.positions(&queue())[0];
-    let read = journal.drive(journal.queues.read_raw(&queue(), &[position]));
-    let codec = Codec::new(42);
-    let file = codec.encode(&[(position, read.unwrap().remove(0).unwrap())]);
-    let entry = codec.decode(&file)[0];
-    assert!(entry.event().is_none() && !entry.is_erased());
-    assert!(codec.erase(&file, |_, _| false).is_empty());
-}
-
-#[test]
 fn an_erasure_drops_an_entry_of_the_history_that_cannot_be_decoded() {
-    let entry = |number| RawEvent::from(StoredEvent::encode(group(number, 10).1));
+    let entry = |number| StoredEvent::encode(group(number, 10).1);
     let mut faulty = entry(1);
-    faulty.payload = "ann@example.com".into();
+    faulty.set_payload("ann@example.com".into());
     let codec = Codec::new(42);
     let file = codec.encode(&[(Position(1), faulty), (Position(2), entry(2))]);
     let expected = codec.encode(&[(Position(2), entry(2))]);
