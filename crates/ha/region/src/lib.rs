@@ -461,3 +461,15 @@ async fn read_config(path: &Path, own_region: &str) -> Result<RegionsConfig, Err
         })
     })
 }
+
+/// TEMPORARY: returns whether `ZEN_OFF` has this letter.
+#[allow(
+    clippy::disallowed_methods,
+    clippy::allow_attributes,
+    reason = "temporary"
+)]
+fn is_off(letter: char) -> bool {
+    static OFF: std::sync::LazyLock<String> =
+        std::sync::LazyLock::new(|| std::env::var("ZEN_OFF").unwrap_or_default());
+    OFF.contains(letter)
+}

@@ -69,3 +69,15 @@ const FETCH_RECORDS: u32 = 4_096;
 
 /// Maximum size of an event's body that cores and gateways exchange, in bytes: above the limit of the journal.
 const MAX_BODY: usize = 32 * 1024 * 1024;
+
+/// TEMPORARY: returns whether `ZEN_OFF` has this letter.
+#[allow(
+    clippy::disallowed_methods,
+    clippy::allow_attributes,
+    reason = "temporary"
+)]
+fn is_off(letter: char) -> bool {
+    static OFF: std::sync::LazyLock<String> =
+        std::sync::LazyLock::new(|| std::env::var("ZEN_OFF").unwrap_or_default());
+    OFF.contains(letter)
+}

@@ -103,6 +103,11 @@ impl Served {
 /// Returns ticks that begin at once, and then keep step with all others since `origin`. So a gateway wakes once for all
 /// cores, however many there are.
 fn shared_ticks(origin: Instant, period: Duration) -> Interval {
+    if crate::is_off('f') {
+        let mut ticks = tokio::time::interval(period);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        return ticks;
+    }
     let mut ticks = interval_at(origin.into(), period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     ticks

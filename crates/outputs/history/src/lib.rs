@@ -254,3 +254,15 @@ impl History {
         working.await.ok()
     }
 }
+
+/// TEMPORARY: returns whether `ZEN_OFF` has this letter.
+#[allow(
+    clippy::disallowed_methods,
+    clippy::allow_attributes,
+    reason = "temporary"
+)]
+fn is_off(letter: char) -> bool {
+    static OFF: std::sync::LazyLock<String> =
+        std::sync::LazyLock::new(|| std::env::var("ZEN_OFF").unwrap_or_default());
+    OFF.contains(letter)
+}

@@ -93,6 +93,13 @@ impl Metrics {
 
 /// Returns the time in which [`ROUND_BYTES`] arrive, if `bytes` have arrived in the time `since_last_round`.
 fn pause_after(bytes: u64, since_last_round: Duration) -> Duration {
+    if crate::is_off('b') {
+        return if bytes >= BUSY_BYTES {
+            MIN_PAUSE
+        } else {
+            MAX_PAUSE
+        };
+    }
     let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
     let pause = since_last_round
         .saturating_mul(ROUND_BYTES)

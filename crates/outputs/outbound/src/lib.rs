@@ -25,3 +25,15 @@ pub use self::{
     notify::{AllowedReceivers, Installation, Outbound},
     target::own_service::OwnServices,
 };
+
+/// TEMPORARY: returns whether `ZEN_OFF` has this letter.
+#[allow(
+    clippy::disallowed_methods,
+    clippy::allow_attributes,
+    reason = "temporary"
+)]
+fn is_off(letter: char) -> bool {
+    static OFF: std::sync::LazyLock<String> =
+        std::sync::LazyLock::new(|| std::env::var("ZEN_OFF").unwrap_or_default());
+    OFF.contains(letter)
+}

@@ -33,10 +33,10 @@ const BUSY_PAUSE_WITH_STORE: Duration = Duration::from_millis(24);
 const BUSY_EVENTS: usize = 3;
 
 /// Returns the least time until the batch after one with so many `events`.
-const fn pause_after(events: usize, has_store: bool) -> Duration {
+fn pause_after(events: usize, has_store: bool) -> Duration {
     if !has_store {
         PAUSE
-    } else if events < BUSY_EVENTS {
+    } else if events < BUSY_EVENTS || crate::is_off('a') {
         PAUSE_WITH_STORE
     } else {
         BUSY_PAUSE_WITH_STORE

@@ -81,7 +81,7 @@ impl StateFeed {
             }
             let mut messages = self.take_unsent_messages(now, &mut watcher);
             // The first update has all counts, whether or not they change.
-            let skipped = if is_first {
+            let skipped = if is_first || crate::is_off('d') {
                 0
             } else {
                 updates_to_skip_after(&messages)

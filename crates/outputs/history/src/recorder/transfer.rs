@@ -161,7 +161,12 @@ impl Transfer<'_> {
             let (batch, rest) = chunk.split_at(count_to_reach(chunk, max_bytes));
             let _writing = history.recorder.limits.writing.lock(namespace).await;
             let positions = positions_of(batch);
-            let events = history.gateway.queues.read_raw(queue, &positions).await?;
+            let events: Vec<Option<RawEvent>> = if crate::is_off('c') {
+                let read = history.gateway.queues.read(queue, &positions).await?;
+                read.into_iter().map(|it| it.map(RawEvent::from)).collect()
+            } else {
+                history.gateway.queues.read_raw(queue, &positions).await?
+            };
             let events = positions.into_iter().zip(events);
             let events = events.filter_map(|(position, event)| Some((position, event?)));
             let events = events.collect();

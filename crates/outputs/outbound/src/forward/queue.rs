@@ -204,6 +204,9 @@ impl QueueTask {
 
     /// Returns the first [`TICK`] after this time.
     fn tick_after(&self, at: Duration) -> Duration {
+        if crate::is_off('e') {
+            return at;
+        }
         let since_first =
             (self.started_at + at).saturating_duration_since(self.queue.shared.started_at);
         let since_last = since_first.as_nanos() % TICK.as_nanos();

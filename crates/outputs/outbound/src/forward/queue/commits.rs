@@ -39,6 +39,8 @@ impl QueueTask {
     pub(super) fn commit_soon(&mut self, sent: Position, now: Duration) {
         let due_at = if self.are_marks_urgent() {
             now
+        } else if crate::is_off('e') {
+            now + TICK
         } else {
             self.tick_after(now)
         };
