@@ -91,7 +91,7 @@ impl Metrics {
 /// Returns the time in which [`ROUND_BYTES`] arrive, if `bytes` have arrived in the time `since_last_round`.
 fn pause_after(bytes: u64, since_last_round: Duration) -> Duration {
     if crate::is_off('b') {
-        return if bytes >= BUSY_BYTES {
+        return if bytes >= 256 * 1_024 {
             MIN_PAUSE
         } else {
             MAX_PAUSE
