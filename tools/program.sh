@@ -49,7 +49,8 @@ if [[ -z $binary ]]; then
     profile=
     if [[ ${PGO:-off} == on && $architecture == "$(uname -m)" ]]; then train; fi
     # Without `-pie` Zig's linker makes a program that always lies at the same addresses.
-    build "$built" "-C link-arg=-pie${profile:+ -C profile-use=$profile}"
+    # The last crate only reads the command line. Its counts don't fit, since `train` hasn't optimized it.
+    build "$built" "-C link-arg=-pie${profile:+ -C profile-use=$profile}" -C llvm-args=-no-pgo-warn-mismatch
     binary=$built/$target/dist/zen-fabric
 fi
 
