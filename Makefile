@@ -51,7 +51,7 @@ TRAINER = $(if $(filter on,$(PGO)),harness)
 # Most tests wait for processes more than they compute.
 export RUST_TEST_THREADS ?= $(shell expr $$(nproc) \* 3)
 
-.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-console load-journal journal-crash chaos chaos-regions chaos-list picture bench-batches bench-paging lab clean-data clean-cache
+.PHONY: help crates first-build proto run run-regions run-failover build check check-code check-quick check-format check-page check-shell fmt lint lint-code lint-released lint-rival lint-fuzz fuzz test test-one test-programs test-docs test-it test-rest test-busy test-store test-times test-fast test-simulators seeds test-all test-ignored test-with-tools test-long long-suite long-programs long-simulations long-processes long-packages tools tools-long data crds contracts charts reference docs image dist release publish sim sim-replay sim-mutants model bench shipped harness api-server load load-crash load-ingestors load-followed load-security load-console load-journal journal-crash chaos chaos-regions chaos-list picture bench-batches bench-paging lab clean-data clean-cache
 
 help: ## Show what each target does
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -111,10 +111,14 @@ CLIPPY = RUSTC_WORKSPACE_WRAPPER="$$(rustc --print sysroot)/bin/clippy-driver" C
 lint-code: crates
 	$(CARGO) clippy --workspace --all-targets --all-features -- -D warnings
 	$(CARGO) clippy --workspace --test fast --all-features -- -D warnings
-	@# As it is released: every test compiles the program with the feature `testing`.
-	$(CARGO) check --bin zen-fabric --features same-crates
 	@# The packages without a library, which test-docs doesn't see.
 	$(CLIPPY) RUSTDOCFLAGS="-D warnings" $(CARGO) doc --workspace --no-deps --all-features --bin lab --bin loadtest
+
+# Checks each of our crates once more, so `make test-long` does it. With a folder of its own, no test waits for its lock.
+lint-released: export CARGO_TARGET_DIR := target/lint
+lint-released: crates
+	@# Every test compiles the program with the feature `testing`.
+	$(CARGO) check --bin zen-fabric --features same-crates
 
 # The rival has its own versions of kube and k8s-openapi. Checking them takes over a CPU-minute, so `make test-long` does it.
 lint-rival:
@@ -179,7 +183,7 @@ test-long: ## Run what tests/long.txt keeps out of CI: many seeds, planted mista
 
 long-suite:
 	@./tools/phase.sh build $(MAKE) --jobs=2 long-programs tools tools-long data
-	@$(MAKE) --jobs=2 --keep-going long-simulations long-processes long-packages lint-rival
+	@$(MAKE) --jobs=2 --keep-going long-simulations long-processes long-packages lint-released lint-rival
 
 long-programs: test-programs
 	$(TEST_LONG_PACKAGES) --tests --no-run
