@@ -130,6 +130,14 @@ async fn core_is_drained_and_undrained() {
         assert_contains(&text, word);
     }
 
+    let of_core = format!(
+        "status --data-dir {}/data/cores/core-0",
+        dir.path().display()
+    );
+    let text = zen_fabric(&of_core).await.ok();
+    assert_contains(&text, "gateways  aren't asked from a core");
+    assert!(!text.contains("no gateway was found"), "{text}");
+
     run(&dir, "drain core-1").await.prints(0, "core-1");
     assert_eq!(buckets(&status(&dir).await, "core-1"), 0);
     assert_eq!(dev.children().len(), 3, "it stays");

@@ -76,7 +76,9 @@ pub async fn run(
         return Ok(Exit::Success);
     }
     let cores = cores.map(|answers| answers.into_iter().map(|(_, status)| status).collect());
-    let overview = Box::pin(survey::of_processes(&args.replica_flags, environment)).await?;
+    let is_one_core = cores.is_ok() && replicas.len() == 1;
+    let survey = survey::of_processes(&args.replica_flags, is_one_core, environment);
+    let overview = Box::pin(survey).await?;
     let report = Report {
         overview,
         cores: survey::merge_cores(cores.map_err(Failure::from)),
@@ -159,14 +161,7 @@ fn print_store(store: &StoreStatus, out: &mut dyn io::Write) -> io::Result<()> {
         writeln!(out, "copies to {}", overview::copies_to(copies))?;
     }
     for external in &store.external {
-        let (name, state, waiting) = (&external.name, &external.state, external.waiting);
-        match &external.problem {
-            Some(problem) => writeln!(out, "external  {name} is {state}: {problem}")?,
-            None => writeln!(
-                out,
-                "external  {name} is {state}; its heads count {waiting} waiting events"
-            )?,
-        }
+        writeln!(out, "external  {}", overview::describe_external(external))?;
     }
     write!(out, "{}", keys::describe(&[Some(store)]))?;
     for warning in &store.warnings {

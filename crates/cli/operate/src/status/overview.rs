@@ -9,12 +9,18 @@ use crate::{
     journals::{Asked, LOCAL_SUFFIX, Lists},
     terminal::{or_dash, table},
 };
-use admin::{gateway::Status, journals::StoreStatus, second_copies::SecondCopies};
+use admin::{
+    gateway::Status,
+    journals::{ExternalStoreStatus, StoreStatus},
+    second_copies::SecondCopies,
+};
 use api::ingestor::Waiting;
 use resources::health::ObjectProblem;
 
 /// Number of problems in the text, so that the gateways stay on the screen.
 const MAX_PRINTED: usize = 5;
+
+pub(super) const ASK_THE_CLUSTER: &str = "run `zen-fabric status` with --context or --kubeconfig";
 
 /// One gateway, with its status or else the reason why it gave none.
 #[derive(Debug, Serialize)]
@@ -62,6 +68,8 @@ pub struct Overview {
     waiting: u64,
     /// What couldn't be asked, and then what is wrong with Ingestors, the failures first.
     pub problems: Vec<String>,
+    #[serde(skip)]
+    is_of_core: bool,
 }
 
 impl GatewayAnswer {
@@ -215,6 +223,15 @@ impl Overview {
             gateways,
             waiting,
             problems,
+            is_of_core: false,
+        }
+    }
+
+    /// For a core's Pod, where no gateway is expected.
+    pub(super) fn of_core(ingestors: Result<Vec<IngestorReport>, String>) -> Self {
+        Self {
+            is_of_core: true,
+            ..Self::new(Ok(Vec::new()), ingestors)
         }
     }
 
@@ -263,9 +280,17 @@ pub fn describe_store(lists: Option<&Lists>) -> String {
     parts.join("; ")
 }
 
-impl fmt::Display for Overview {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (gateways, problems) = (&self.gateways, &self.problems);
+pub(super) fn describe_external(store: &ExternalStoreStatus) -> String {
+    let (name, state, waiting) = (&store.name, &store.state, store.waiting);
+    match &store.problem {
+        Some(problem) => format!("{name} is {state}: {problem}"),
+        None => format!("{name} is {state}; its heads count {waiting} waiting events"),
+    }
+}
+
+impl Overview {
+    fn write_totals(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let gateways = &self.gateways;
         let ready = gateways.iter().filter(|it| it.is_ready()).count();
         match gateways.len() {
             0 => writeln!(f, "gateways  none found")?,
@@ -274,7 +299,26 @@ impl fmt::Display for Overview {
         writeln!(f, "store     {}", self.describe_store())?;
         writeln!(f, "waiting   {}", self.describe_waiting())?;
         let stores: Vec<_> = gateways.iter().map(GatewayAnswer::store).collect();
-        f.write_str(&super::keys::describe(&stores))?;
+        // Each gateway reads an external store by itself, and may see another state.
+        let mut by_state = BTreeMap::new();
+        for external in stores.iter().flatten().flat_map(|it| &it.external) {
+            by_state.insert((&external.name, &external.state), external);
+        }
+        for external in by_state.into_values() {
+            writeln!(f, "external  {}", describe_external(external))?;
+        }
+        f.write_str(&super::keys::describe(&stores))
+    }
+}
+
+impl fmt::Display for Overview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (gateways, problems) = (&self.gateways, &self.problems);
+        if self.is_of_core {
+            writeln!(f, "gateways  aren't asked from a core: {ASK_THE_CLUSTER}")?;
+        } else {
+            self.write_totals(f)?;
+        }
         for problem in problems.iter().take(MAX_PRINTED) {
             writeln!(f, "problem   {problem}")?;
         }
@@ -343,6 +387,39 @@ waiting   30 events
 GATEWAY  STATE  WAITING  DEAD LETTERS  COPIES TO
 gw-0     Ready  30       0             -
 "
+        );
+    }
+
+    #[test]
+    fn a_core_without_a_gateway_beside_it_has_no_problem() {
+        let overview = Overview::of_core(Ok(Vec::new()));
+        assert_eq!(
+            overview.to_string(),
+            format!("gateways  aren't asked from a core: {ASK_THE_CLUSTER}\n")
+        );
+    }
+
+    #[test]
+    fn each_state_of_an_external_store_is_shown_once() {
+        let seeing = |state: &str, problem: Option<&str>| {
+            let eu = json!({ "name": "eu", "state": state, "waiting": 3, "problem": problem });
+            gateway(
+                json!({ "available": true, "localWaiting": 0, "journals": [], "external": [eu] }),
+            )
+        };
+        let gateways = vec![
+            seeing("Stopped", None),
+            seeing("Unusable", Some("access denied")),
+            seeing("Stopped", None),
+        ];
+        let text = Overview::new(Ok(gateways), Ok(Vec::new())).to_string();
+        let lines = text.lines().filter_map(|it| it.strip_prefix("external  "));
+        assert_eq!(
+            lines.collect::<Vec<_>>(),
+            [
+                "eu is Stopped; its heads count 3 waiting events",
+                "eu is Unusable: access denied"
+            ]
         );
     }
 

@@ -7,7 +7,7 @@ use kube::Client;
 use serde::Deserialize as _;
 use serde_json::Value;
 
-use super::overview::{GatewayAnswer, IngestorReport, Overview};
+use super::overview::{ASK_THE_CLUSTER, GatewayAnswer, IngestorReport, Overview};
 use crate::{
     admin_pods::{self, AdminPod},
     fleet::{FleetClient, list_ingestors},
@@ -90,6 +90,7 @@ async fn ask_cores(
 /// Asks the processes that the flags name. Ingestors are read only from an API server that surely is theirs.
 pub(super) async fn of_processes(
     flags: &ReplicaFlags,
+    is_one_core: bool,
     environment: &Environment,
 ) -> Result<Overview, Failure> {
     let dir = flags.asked_dir(environment)?;
@@ -98,8 +99,7 @@ pub(super) async fn of_processes(
     let of_dev = of_trial.or_else(|| dir.as_deref().and_then(embedded_api_flags));
     let cluster = of_dev.unwrap_or_default();
     let is_in_pod = dir.is_some() && cluster.access(environment) == Some(ClusterAccess::Pod);
-    let advice = "run `zen-fabric status` with --context or --kubeconfig";
-    let mut ingestors = Err(advice.to_owned());
+    let mut ingestors = Err(ASK_THE_CLUSTER.to_owned());
     if (cluster.kubeconfig.is_some() || is_in_pod)
         && let Ok((client, _)) = cluster.connect(environment)
     {
@@ -107,10 +107,12 @@ pub(super) async fn of_processes(
     }
     let statuses = flags.gateway_statuses(environment).await?;
     if statuses.is_empty() {
-        return Ok(Overview::new(
-            Err(format!("none answers here, so {advice}")),
-            ingestors,
-        ));
+        return Ok(if is_one_core {
+            Overview::of_core(ingestors)
+        } else {
+            let why = format!("none answers here, so {ASK_THE_CLUSTER}");
+            Overview::new(Err(why), ingestors)
+        });
     }
     // Statuses name a gateway by its Pod and not by its URL, so its events would count twice.
     for ingestor in ingestors.iter_mut().flatten() {
