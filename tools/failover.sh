@@ -151,5 +151,5 @@ while read -r; do
     done
     instructions
 done
-# Without a terminal.
-wait "${pid[store]}"
+# Without a terminal. A frozen store would end a plain `wait`.
+wait -f "${pid[store]}"
