@@ -10,7 +10,7 @@ use base::testing::provided;
 
 use super::{
     Charts, charts,
-    objects::lines,
+    objects::{lines, objects},
     render, render_files,
     store::{AUTOSCALING, STORE},
 };
@@ -104,6 +104,21 @@ fn every_name_follows_the_chosen_one() {
         assert!(text.contains(&format!("events-{role}")), "{role}");
         assert!(!text.contains(&format!("zen-fabric-{role}")), "{role}");
     }
+}
+
+/// CoreDNS keeps an answer for 30 s. One from before the gateways' start keeps their ring apart for as long.
+#[test]
+#[ignore = "needs helm: make test-ignored"]
+fn helm_test_outwaits_a_cached_answer_of_dns() {
+    let objects = objects(&render(&[STORE]));
+    let pod = objects.iter().find(|it| it["kind"] == "Pod").unwrap();
+    let arguments = pod["spec"]["containers"][0]["args"].as_array().unwrap();
+    let minutes = arguments.iter().find_map(|it| {
+        let time = it.as_str()?.strip_prefix("--timeout=")?;
+        time.strip_suffix('m')?.parse::<u8>().ok()
+    });
+    // Helm itself gives up after five minutes.
+    assert!(matches!(minutes, Some(1..5)), "{arguments:?}");
 }
 
 #[test]

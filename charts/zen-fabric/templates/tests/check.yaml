@@ -28,6 +28,8 @@ spec:
         - check
         - --fleet={{ .Values.fleet }}
         - --namespace={{ .Release.Namespace }}
+        # Gateways find each other by DNS, which after an installation may deny their name for 30 s.
+        - --timeout=1m
       env:
         # One team's broken object must not stop a rollout.
         - { name: ZEN_FABRIC_ONLY_FLEET, value: "true" }
