@@ -151,5 +151,6 @@ while read -r; do
     done
     instructions
 done
-# Without a terminal. A frozen store would end a plain `wait`.
-wait -f "${pid[store]}"
+# Without a terminal. Under job control, a frozen store would end the wait.
+set +m
+wait "${pid[store]}"
