@@ -136,7 +136,7 @@ async fn core_is_drained_and_undrained() {
     );
     let text = zen_fabric(&of_core).await.ok();
     assert_contains(&text, "gateways  aren't asked from a core");
-    assert!(!text.contains("no gateway was found"), "{text}");
+    assert!(!text.contains("\nproblem "), "{text}");
 
     run(&dir, "drain core-1").await.prints(0, "core-1");
     assert_eq!(buckets(&status(&dir).await, "core-1"), 0);

@@ -302,7 +302,8 @@ impl Overview {
         // Each gateway reads an external store by itself, and may see another state.
         let mut by_state = BTreeMap::new();
         for external in stores.iter().flatten().flat_map(|it| &it.external) {
-            by_state.insert((&external.name, &external.state), external);
+            let state = (&external.name, &external.state, &external.problem);
+            by_state.insert(state, external);
         }
         for external in by_state.into_values() {
             writeln!(f, "external  {}", describe_external(external))?;
@@ -411,6 +412,7 @@ gw-0     Ready  30       0             -
             seeing("Stopped", None),
             seeing("Unusable", Some("access denied")),
             seeing("Stopped", None),
+            seeing("Unusable", Some("timed out")),
         ];
         let text = Overview::new(Ok(gateways), Ok(Vec::new())).to_string();
         let lines = text.lines().filter_map(|it| it.strip_prefix("external  "));
@@ -418,7 +420,8 @@ gw-0     Ready  30       0             -
             lines.collect::<Vec<_>>(),
             [
                 "eu is Stopped; its heads count 3 waiting events",
-                "eu is Unusable: access denied"
+                "eu is Unusable: access denied",
+                "eu is Unusable: timed out"
             ]
         );
     }

@@ -99,20 +99,21 @@ pub(super) async fn of_processes(
     let of_dev = of_trial.or_else(|| dir.as_deref().and_then(embedded_api_flags));
     let cluster = of_dev.unwrap_or_default();
     let is_in_pod = dir.is_some() && cluster.access(environment) == Some(ClusterAccess::Pod);
-    let mut ingestors = Err(ASK_THE_CLUSTER.to_owned());
+    let mut ingestors = None;
     if (cluster.kubeconfig.is_some() || is_in_pod)
         && let Ok((client, _)) = cluster.connect(environment)
     {
-        ingestors = read_ingestors(&client).await;
+        ingestors = Some(read_ingestors(&client).await);
     }
     let statuses = flags.gateway_statuses(environment).await?;
+    if statuses.is_empty() && is_one_core {
+        // Its first line already says how to ask the cluster.
+        return Ok(Overview::of_core(ingestors.unwrap_or(Ok(Vec::new()))));
+    }
+    let mut ingestors = ingestors.unwrap_or_else(|| Err(ASK_THE_CLUSTER.to_owned()));
     if statuses.is_empty() {
-        return Ok(if is_one_core {
-            Overview::of_core(ingestors)
-        } else {
-            let why = format!("none answers here, so {ASK_THE_CLUSTER}");
-            Overview::new(Err(why), ingestors)
-        });
+        let why = format!("none answers here, so {ASK_THE_CLUSTER}");
+        return Ok(Overview::new(Err(why), ingestors));
     }
     // Statuses name a gateway by its Pod and not by its URL, so its events would count twice.
     for ingestor in ingestors.iter_mut().flatten() {
