@@ -216,15 +216,17 @@ impl ExternalStore {
         if *is_probed {
             return Ok(());
         }
+        let name = conditions_probe_name(&self.settings);
         let problem = || {
             let unknown = || format!("cannot write to {}", self.settings.bucket.url);
-            self.client.problem().unwrap_or_else(unknown)
+            let problem = self.client.problem().unwrap_or_else(unknown);
+            // The name is this gateway's, so `status` would show one cause once for each gateway.
+            problem.replace(&name, "probe/…")
         };
         // The client forgets the failure of a request that is dropped.
         let mut checking = pin!(check_conditions(&self.client, &self.settings));
         let checked = timeout(PROBE_WITHIN, &mut checking).await;
         checked.map_err(|_elapsed| problem())?.map_err(|it| it.0)?;
-        let name = conditions_probe_name(&self.settings);
         if !self.client.delete(&name, std::slice::from_ref(&name)).await {
             return Err(problem());
         }

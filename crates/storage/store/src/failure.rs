@@ -148,7 +148,7 @@ impl Failure {
                 )
             }
             (_, "NoSuchBucket" | "ContainerNotFound" | "InvalidBucketName") => format!(
-                "the bucket doesn't exist ({response} from {url}). Create it, or correct --store, which begins with the name of the bucket or container, and not with a server or an account"
+                "the bucket doesn't exist ({response} from {url}). Create it, or correct its URL, which begins with the name of the bucket or container, and not with a server or an account"
             ),
             (413, _) | (_, "EntityTooLarge") => format!(
                 "the store, or a proxy in front of it, refuses a body as too large ({response}). Allow a size of 128 MiB: in nginx with client_max_body_size, in ingress-nginx with proxy-body-size"

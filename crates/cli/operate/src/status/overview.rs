@@ -68,7 +68,8 @@ pub struct Overview {
     waiting: u64,
     /// What couldn't be asked, and then what is wrong with Ingestors, the failures first.
     pub problems: Vec<String>,
-    #[serde(skip)]
+    /// Only a core was asked, so the empty lists and the zero say nothing about the gateways.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_of_core: bool,
 }
 
@@ -398,6 +399,7 @@ gw-0     Ready  30       0             -
             overview.to_string(),
             format!("gateways  aren't asked from a core: {ASK_THE_CLUSTER}\n")
         );
+        assert_eq!(json!(overview)["isOfCore"], true);
     }
 
     #[test]

@@ -51,7 +51,7 @@ pub struct Args {
 
 #[derive(clap::Subcommand, Debug)]
 enum Kind {
-    /// List the newest events, oldest first; on a terminal, a text search prints the newest first. Without keepFor, only waiting and failed ones are known
+    /// List the newest events, oldest first; on a terminal, a text search prints the newest first. Without keepFor, only failed ones and those that wait for a Destination are known
     #[command(alias = "event")]
     Events(EventsArgs),
 }

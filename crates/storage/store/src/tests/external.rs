@@ -119,11 +119,9 @@ async fn a_store_is_unusable_without_heads_keys_or_the_permission_to_write() {
             .problem()
             .contains("append the other cluster's keys")
     );
-    assert!(
-        read_only.problem().contains("cannot put"),
-        "{}",
-        read_only.problem()
-    );
+    let problem = read_only.problem();
+    assert!(problem.contains("cannot put"), "{problem}");
+    assert!(problem.contains("/probe/…: "), "{problem}");
     assert!(read_only.recover(A_MOMENT).await.is_err());
     assert_eq!(fleet.takeovers(), 1);
 }
