@@ -348,6 +348,35 @@ fn life_of_a_release(world: &World) {
     // Whoever installs again finds it.
     an_autoscaler_keeps_its_number(world);
     enabling_autoscaling_removes_no_gateway(world);
+    growing_the_volumes_removes_no_gateway(world);
+}
+
+/// Checks that an upgrade keeps the gateways whose StatefulSet was deleted without them.
+fn growing_the_volumes_removes_no_gateway(world: &World) {
+    let gateways = "statefulset/zen-fabric-gateway -n zen-system";
+    // No controller runs here, so the test makes the Pod that `--cascade=orphan` would leave.
+    let restricted = json!({
+        "runAsNonRoot": true, "allowPrivilegeEscalation": false,
+        "capabilities": { "drop": ["ALL"] }, "seccompProfile": { "type": "RuntimeDefault" },
+    });
+    let last_pod = json!({
+        "apiVersion": "v1", "kind": "Pod",
+        "metadata": { "name": "zen-fabric-gateway-4", "namespace": "zen-system" },
+        "spec": {
+            "serviceAccountName": "zen-fabric-gateway",
+            "containers": [{ "name": "gateway", "image": "zen-fabric", "securityContext": restricted }],
+        },
+    });
+    world.create(&last_pod.to_string());
+    for values in [AUTOSCALING, ""] {
+        world.kubectl_ok(&format!("delete {gateways}"), "");
+        let grow = "upgrade zen-fabric . -n zen-system --set=gateway.persistence.size=50Gi";
+        let grow = format!("{grow} {STORE} {values}");
+        world.helm(grow.trim_end()).unwrap();
+        let get_replicas = format!("get {gateways} -o jsonpath={{.spec.replicas}}");
+        assert_eq!(world.kubectl_ok(&get_replicas, ""), "5", "{values}");
+    }
+    world.kubectl_ok("delete pod zen-fabric-gateway-4 -n zen-system", "");
 }
 
 /// Checks that an upgrade keeps the gateways that are there, although the values name fewer.

@@ -32,8 +32,8 @@ metadata:
 spec:
   {{- if $gateway.autoscaling.enabled }}
   {{- /* The autoscaler's number stays as it is. The field is never left out: all gateways but one would end. */}}
-  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" $full) }}
-  replicas: {{ .spec.replicas }}
+  {{- with include "zen-fabric.runningGateways" . }}
+  replicas: {{ . }}
   {{- else }}
   replicas: {{ max (include "zen-fabric.gatewayReplicas" . | int) (int $gateway.autoscaling.minReplicas) }}
   {{- end }}
