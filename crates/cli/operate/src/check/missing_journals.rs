@@ -90,7 +90,7 @@ fn advice(gateway: &str, absences: &[&Absence], now: Option<Timestamp>) -> Optio
     // A stored journal is named like a gateway without a store.
     let is_stored = absences.iter().filter_map(|it| it.is_stored).max();
     let way_back = if absences.iter().all(|it| it.is_replaced) {
-        "The gateway has come back with another journal. Restore the old one"
+        "The gateway has come back with another journal. Reattach its old volume"
     } else if is_stored == Some(true) {
         "Its events are safe in the store. Let a gateway reach that, and adopt the journal"
     } else if is_local || is_stored.is_some() {

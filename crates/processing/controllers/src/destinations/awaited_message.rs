@@ -35,7 +35,7 @@ fn way_out(journal: &AwaitedJournal) -> String {
     let name = &journal.gateway;
     let pod = name.strip_suffix(LOCAL_SUFFIX).unwrap_or(name);
     if journal.replaced {
-        format!("{pod} has come back with another journal, so restore the old one if you can")
+        format!("{pod} has come back with another journal, so reattach its old volume if you can")
     } else if journal.stored {
         "they go on when a gateway serves the journal from the store, and `zen-fabric check` says why none does. If you have turned the store off, turn it on again, and drain it".to_owned()
     } else if journal.log.is_none() {

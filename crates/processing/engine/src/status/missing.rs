@@ -105,7 +105,7 @@ pub(super) fn degraded_condition(
     let mut away = waiting.iter().filter(may_return).peekable();
     let minutes = ABANDON_AFTER.as_secs() / 60;
     let advice = if away.peek().is_none() {
-        "unless the old volume can be restored, give up the events with `zen-fabric abandon`"
+        "unless the old volume can be reattached, give up the events with `zen-fabric abandon`"
             .to_owned()
     } else if has_store && !away.any(|it| it.gateway.ends_with(LOCAL_SUFFIX)) {
         format!(
