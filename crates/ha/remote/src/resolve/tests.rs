@@ -1,6 +1,9 @@
 //! Tests a core that follows the journals of gateways with a store, on loopback and without TLS.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    net::Ipv4Addr,
+    sync::atomic::{AtomicBool, AtomicU8, Ordering},
+};
 
 use tokio::net::TcpListener;
 use tonic::{
@@ -75,8 +78,12 @@ fn served(seed: u64, name: &str, tasks: &Tasks) -> (Served, LogId) {
     (served.unwrap(), log)
 }
 
+/// Each server has an IP address of its own. Otherwise another test's could get the port of one that has stopped, and
+/// answer the core that still calls it.
 async fn serve(routes: Routes, tasks: &Tasks) -> SocketAddr {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
+    let ip = Ipv4Addr::new(127, 0, 7, NEXT_HOST.fetch_add(1, Ordering::Relaxed));
+    let listener = TcpListener::bind((ip, 0)).await.unwrap();
     let address = listener.local_addr().unwrap();
     let as_core = InterceptorLayer::new(|mut request: Request<()>| {
         let core = PeerIdentity::new("fleet", Role::Core, None).unwrap();
