@@ -105,8 +105,8 @@ another way.
 {{- else if $size -}}
 {{- $size -}}
 {{- else -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
-{{- toJson .spec.template.spec.containers | regexFind "--history-bytes=[0-9]+Mi" | trimPrefix "--history-bytes=" -}}
+{{- with include "zen-fabric.runningGateways" . | fromJson -}}
+{{- toJson .containers | regexFind "--history-bytes=[0-9]+Mi" | trimPrefix "--history-bytes=" -}}
 {{- end -}}
 {{- end -}}
 {{- end }}

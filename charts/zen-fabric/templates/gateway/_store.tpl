@@ -4,35 +4,16 @@
 {{- end }}
 
 {{/*
-The number of gateways in the cluster; empty if Helm finds none. Growing the volumes deletes the StatefulSet and keeps
-its Pods, so the last of those then gives the number.
-*/}}
-{{- define "zen-fabric.runningGateways" -}}
-{{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- if $running -}}
-{{ $running.spec.replicas }}
-{{- else if .Release.IsUpgrade -}}
-{{- $count := 0 -}}
-{{- range (lookup "v1" "Pod" .Release.Namespace "").items -}}
-{{- if regexMatch (printf "^%s-[0-9]+$" (regexQuoteMeta $name)) .metadata.name -}}
-{{- $count = max $count (add1 (splitList "-" .metadata.name | last)) -}}
-{{- end -}}
-{{- end -}}
-{{ $count | default "" }}
-{{- end -}}
-{{- end }}
-
-{{/*
 The number of gateways, or with autoscaling their initial number. An omitted value removes no gateway, whose events
 would stay on its volume. Empty if the value is null, which leaves the number to somebody else.
 */}}
 {{- define "zen-fabric.gatewayReplicas" -}}
 {{- $gateway := .Values.gateway -}}
 {{- if kindIs "string" $gateway.replicas -}}
+{{- $running := include "zen-fabric.runningGateways" . | fromJson -}}
 {{- /* Three, so that two are left for an event's copies while one restarts. An autoscaler has its own minimum. */ -}}
 {{- $least := ternary 3 1 (and (not (empty $gateway.store.url)) (not $gateway.autoscaling.enabled)) -}}
-{{ max $least $gateway.defaultReplicas (include "zen-fabric.runningGateways" . | int) }}
+{{ max $least $gateway.defaultReplicas (int $running.replicas) }}
 {{- else if $gateway.replicas -}}
 {{ $gateway.replicas }}
 {{- end -}}

@@ -1,12 +1,33 @@
 {{/*
+The gateways in the cluster, as JSON with `replicas` and `containers`; empty if Helm finds none. Growing the volumes
+deletes the StatefulSet and keeps its Pods. The last of those then stands for it, and `areOrphans` is true.
+*/}}
+{{- define "zen-fabric.runningGateways" -}}
+{{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- $running := dict -}}
+{{- if $set -}}
+{{- $running = dict "replicas" $set.spec.replicas "containers" $set.spec.template.spec.containers -}}
+{{- else if .Release.IsUpgrade -}}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items -}}
+{{- $count := add1 (splitList "-" .metadata.name | last) -}}
+{{- if and (regexMatch (printf "^%s-[0-9]+$" (regexQuoteMeta $name)) .metadata.name) (gt $count (int64 $running.replicas)) -}}
+{{- $running = dict "replicas" $count "containers" .spec.containers "areOrphans" true -}}
+{{- end -}}
+{{- end -}}
+{{- end -}}
+{{- toJson $running -}}
+{{- end }}
+
+{{/*
 Refuses an upgrade in which `auto` would take a protection from a running installation, as when its command lacks a file
 of values, or removes the store.
 */}}
 {{- define "zen-fabric.checkUpgrade" -}}
 {{- $gateway := .Values.gateway -}}
 {{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) -}}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-{{- $containers := toJson ((($running.spec).template).spec).containers -}}
+{{- $running := include "zen-fabric.runningGateways" . | fromJson -}}
+{{- $containers := toJson $running.containers -}}
 {{- $lost := list -}}
 {{- if not (include "zen-fabric.hasStore" .) -}}
 {{- if and (contains "ZEN_RING" $containers) (not (contains "ZEN_RING" (toJson $gateway.extraEnv))) (not (kindIs "bool" $gateway.ring.enabled)) -}}
@@ -29,8 +50,8 @@ of values, or removes the store.
 {{/* Refuses an upgrade that removes a store which still takes events. Nobody would deliver those that wait in it. */}}
 {{- define "zen-fabric.checkStoreRemoval" -}}
 {{- if not .Values.gateway.store.url -}}
-{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-gateway" (include "zen-fabric.fullname" .)) -}}
-{{- $running := toJson .spec.template.spec.containers -}}
+{{- with include "zen-fabric.runningGateways" . | fromJson -}}
+{{- $running := toJson .containers -}}
 {{- $stays := contains "\"--store=" (toJson $.Values.gateway.extraArgs) -}}
 {{- if and (contains "\"--store=" $running) (not $stays) (not (contains "--store-mode=drain" $running)) -}}
 {{- fail "the gateways keep events in a store, which this upgrade would remove with the events that wait there: add the values with gateway.store.url. To remove it on purpose, first upgrade with gateway.store.mode=drain, as docs/store.md#turn-it-off says. If the bucket is gone, that upgrade needn't become ready" -}}
@@ -81,7 +102,7 @@ update ignores the disruption budget. A gateway that is unready for another reas
 {{- $name := printf "%s-gateway" (include "zen-fabric.fullname" .) -}}
 {{- $policy := lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name -}}
 {{- $hasThesePolicies := dig "metadata" "annotations" "zen.io/receivers-listed" "" $policy -}}
-{{- if and (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) (not $hasThesePolicies) -}}
+{{- if and (include "zen-fabric.runningGateways" . | fromJson) (not $hasThesePolicies) -}}
 {{- fail "this upgrade puts new network policies on running gateways, which then can't deliver to private receivers that networkPolicy.gatewayEgress doesn't name. List all of them there, and set networkPolicy.receiversListed=true. To go on without policies, set networkPolicy.enabled=false" -}}
 {{- end -}}
 {{- end -}}

@@ -30,15 +30,19 @@ metadata:
   namespace: {{ .Release.Namespace }}
   labels: {{- include "zen-fabric.labels" (list . "gateway") | nindent 4 }}
 spec:
+  {{- $running := include "zen-fabric.runningGateways" . | fromJson }}
+  {{- $replicas := include "zen-fabric.gatewayReplicas" . }}
   {{- if $gateway.autoscaling.enabled }}
   {{- /* The autoscaler's number stays as it is. The field is never left out: all gateways but one would end. */}}
-  {{- with include "zen-fabric.runningGateways" . }}
-  replicas: {{ . }}
+  {{- if and $running (not $running.areOrphans) }}
+  replicas: {{ $running.replicas }}
   {{- else }}
-  replicas: {{ max (include "zen-fabric.gatewayReplicas" . | int) (int $gateway.autoscaling.minReplicas) }}
+  replicas: {{ max (int $replicas) (int $gateway.autoscaling.minReplicas) (int $running.replicas) }}
   {{- end }}
+  {{- else if and (not $replicas) $running.areOrphans }}
+  replicas: {{ $running.replicas }}
   {{- else }}
-  replicas: {{ include "zen-fabric.gatewayReplicas" . }}
+  replicas: {{ $replicas }}
   {{- end }}
   serviceName: {{ $full }}-journal
   # They don't wait for each other when they start; updates still go one by one.
